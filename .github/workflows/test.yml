@@ -36,7 +36,12 @@ jobs:
           node-version: '24'
           cache: npm
       - uses: mamba-org/setup-micromamba@v3
+      - name: Let strace attach to running nodes
+        run: sudo sysctl kernel.yama.ptrace_scope=0
       - run: .ci/run
+        env:
+          # A release runs every mutation and upgrade. Other commits run a rotating share.
+          QUORATE_SHARD: ${{ github.ref_type == 'tag' && '1/1' || '' }}
 
   compose:
     runs-on: ubuntu-latest

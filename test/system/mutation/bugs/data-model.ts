@@ -7,14 +7,12 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A2',
     what: 'a retried write is applied twice',
-    isStarred: true,
     patches: [src('kv/execution/deduplicator.ts', "if (result !== undefined) return { kind: 'replayed', result }", '')],
     suites: ['test/kv/coordination.test.ts', 'test/node/cluster-locks.slow.test.ts'],
   },
   {
     id: 'A3a',
     what: 'stored session results are lost when a state is opened',
-    isStarred: true,
     patches: [
       src('kv/tables/coordination-tables.ts', 'this.sessions.loadResults(session, page)', 'void [session, page]'),
     ],
@@ -23,14 +21,12 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A3b',
     what: 'sessions are missing in a snapshot',
-    isStarred: true,
     patches: [src('storage/state-db/snapshots/snapshot-format.ts', "  [KEYSPACE.sessions, 'rows'],\n", '')],
     suites: ['test/storage/state-db/rows.test.ts'],
   },
   {
     id: 'A5a',
     what: 'the keys of a lease are deleted in the order of a Set',
-    isStarred: true,
     patches: [
       src(
         'kv/execution/coordination-commands.ts',
@@ -49,7 +45,6 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A7',
     what: 'a leader counts time during which it was paused or others led',
-    isStarred: true,
     patches: [
       src(
         'node/time/cluster-clock.ts',
@@ -75,7 +70,6 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A7c',
     what: 'a new leader continues from the time in the log instead of its own count',
-    isStarred: true,
     patches: [src('node/services.ts', '    if (lastIndex !== undefined) this.#view.countTime(lastIndex)\n', '')],
     suites: ['test/node/expiry.slow.test.ts'],
     narrowedTo: 'however often leadership is transferred',
@@ -84,7 +78,6 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A8',
     what: 'a lease expires although it was renewed after the leader found it due',
-    isStarred: true,
     patches: [
       src(
         'kv/execution/coordination-commands.ts',
@@ -102,7 +95,6 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A15',
     what: 'a released lock issues low fencing tokens again',
-    isStarred: true,
     patches: [
       src(
         'kv/execution/coordination-commands.ts',
@@ -115,7 +107,6 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A31',
     what: 'a waiter reports the lock as held without claiming it, and can then be passed over',
-    isStarred: true,
     patches: [src('client/coordination/lock-queue.ts', 'token !== undefined && entry.mustClaim', 'false')],
     suites: ['test/client/silent-waiters.test.ts'],
     narrowedTo: 'keeps its position',
@@ -123,21 +114,18 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A32',
     what: 'a silent waiter keeps its turn for its whole TTL',
-    isStarred: false,
     patches: [src('kv/tables/lock-table.ts', 'expiresAtMs - ttlMs + WAITER_SILENCE_MS', 'expiresAtMs')],
     suites: ['test/kv/state-machine-model.test.ts'],
   },
   {
     id: 'A33',
     what: 'a put renews the lease of a value that another write has changed',
-    isStarred: false,
     patches: [src('kv/execution/key-commands.ts', "if (lease !== '') this.#leases.forgetValue(lease)", '')],
     suites: ['test/kv/value-rules.test.ts'],
   },
   {
     id: 'A16',
     what: 'a fetched record is dropped when a later step of the transaction needs only its pointer',
-    isStarred: true,
     patches: [
       src(
         'storage/state-db/staging.ts',
@@ -151,14 +139,12 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A17',
     what: 'all results of an entry are dropped when the first is acknowledged',
-    isStarred: true,
     patches: [src('kv/tables/session-table.ts', 'if (page.left > 0) return true', 'if (page.left < 0) return true')],
     suites: ['test/kv/result-page.test.ts'],
   },
   {
     id: 'A18',
     what: 'the older pointer wins for a key that is deleted, compacted and recreated within one batch',
-    isStarred: true,
     patches: [
       src(
         'storage/state-db/table/generation-encoder.ts',
@@ -172,7 +158,6 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A21',
     what: 'a lock observer sees a holder from a partially applied entry',
-    isStarred: true,
     patches: [
       src('node/locks.ts', 'soon(() => {\n      this.#port.betweenEntries(', 'soon(() => {\n      ;[true].forEach('),
     ],
@@ -194,7 +179,6 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A27',
     what: 'retained versions are removed with the history',
-    isStarred: true,
     patches: [src('storage/state-db/disk/purge-list.ts', ' && retentionStep?.keepsReplaced !== true', '')],
     suites: ['test/storage/state-db/retained-versions.test.ts'],
     narrowedTo: 'over memory',
@@ -202,14 +186,12 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'W2',
     what: 'a watch has a gap after a snapshot',
-    isStarred: true,
     patches: [src('node/watches/watch-hub.ts', 'const before = this.#revision', 'const before = meta.revision')],
     suites: ['test/node/watch-slow.test.ts', 'test/node/cluster-reads.slow.test.ts'],
   },
   {
     id: 'W3',
     what: 'a watch that starts at a future revision gets old events',
-    isStarred: true,
     patches: [
       src(
         'node/watches/watcher.ts',
@@ -228,7 +210,6 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A28',
     what: "a lock's join has no session number, so a late duplicate takes the lock again",
-    isStarred: true,
     patches: [
       src('client/coordination/lock-queue.ts', '    this.#ticket ??= await this.#takeTicket(supervisor)\n', ''),
     ],

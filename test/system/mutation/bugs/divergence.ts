@@ -11,7 +11,6 @@ export const DIVERGENCE_BUGS: readonly Bug[] = [
   {
     id: 'L22',
     what: 'a member follows a leader whose log conflicts with its committed entries',
-    isStarred: true,
     patches: [
       core('following.ts', '  let check = checkLeader(core, message, prev)\n', '  let check = ACCEPTED\n'),
       core('following.ts', 'const check = checkLeader(core, message)\n', 'const check = ACCEPTED\n'),

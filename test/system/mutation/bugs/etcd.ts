@@ -16,14 +16,12 @@ export const ETCD_BUGS: readonly Bug[] = [
   {
     id: 'X1',
     what: 'a read-only transaction reports the latest revision instead of the one that it read',
-    isStarred: true,
     patches: [etcd('txn.ts', 'context.store.header(revision), succeeded', 'context.store.header(), succeeded')],
     ...SIMULATION,
   },
   {
     id: 'X2a',
     what: 'a read-only transaction is serializable if its first read is',
-    isStarred: true,
     patches: [etcd('txn.ts', 'reads.every((read) => read.serializable)', 'reads[0]!.serializable')],
     ...SIMULATION,
   },
@@ -42,7 +40,6 @@ export const ETCD_BUGS: readonly Bug[] = [
   {
     id: 'X4a',
     what: 'a progress response names the revision of its request, although later events were sent',
-    isStarred: true,
     patches: [
       etcd(
         'watch-stream.ts',

@@ -91,7 +91,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
   {
     id: 'M32',
     what: 'a change relies on responses from before it was requested',
-    isStarred: true,
     patches: [
       node(
         'members/membership-manager.ts',

@@ -13,7 +13,6 @@ const WHAT_COUNTS: readonly Bug[] = [
   {
     id: 'M3a',
     what: 'a configuration takes effect only when its entry is applied',
-    isStarred: true,
     patches: [
       core(
         'core.ts',
@@ -32,7 +31,6 @@ const WHAT_COUNTS: readonly Bug[] = [
   {
     id: 'M4b',
     what: 'a snapshot also replaces the configurations of later entries',
-    isStarred: true,
     patches: [
       core('configurations.ts', 'keepsLater ? this.#history.filter((entry) => entry.index > index) : []', '[]'),
     ],
@@ -56,7 +54,6 @@ const CHANGES: readonly Bug[] = [
   {
     id: 'M1',
     what: 'a leader changes the members before it has committed in its term',
-    isStarred: true,
     patches: [
       core(
         'reconfiguration.ts',
@@ -69,7 +66,6 @@ const CHANGES: readonly Bug[] = [
   {
     id: 'M2',
     what: 'a second change begins while the first one is not committed',
-    isStarred: true,
     patches: [
       core('reconfiguration.ts', "  if (latestIndex > log.commitIndex) return rejected('change-in-flight')\n", ''),
     ],
@@ -78,7 +74,6 @@ const CHANGES: readonly Bug[] = [
   {
     id: 'M15',
     what: 'several voters change in a single step',
-    isStarred: true,
     patches: [
       core(
         'reconfiguration.ts',
@@ -106,7 +101,6 @@ const WITHDRAWALS: readonly Bug[] = [
   {
     id: 'M28',
     what: 'a later leader withdraws a change that an earlier leader may have completed',
-    isStarred: true,
     patches: [core('withdrawal.ts', ' && log.commitIndex >= leader.termStartIndex', '')],
     suites: [WITHDRAWAL],
   },
@@ -140,7 +134,6 @@ const LEADING: readonly Bug[] = [
   {
     id: 'M5a',
     what: 'a leader counts itself after its removal',
-    isStarred: true,
     patches: [
       core(
         'acknowledgements.ts',
@@ -171,7 +164,6 @@ const LEADING: readonly Bug[] = [
   {
     id: 'M13',
     what: 'only voters of the latest configuration campaign, and the only one has lost its entry',
-    isStarred: true,
     patches: [
       core(
         'configurations.ts',

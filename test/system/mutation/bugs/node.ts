@@ -26,7 +26,6 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'A4',
     what: 'apply reads the local clock',
-    isStarred: true,
     patches: [
       src(
         'kv/state-machine.ts',
@@ -51,7 +50,6 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'A11',
     what: 'the digest does not see values change',
-    isStarred: true,
     patches: [src('kv/digest.ts', 'hasher.number(1).bytes(record.value)', 'hasher.number(record.value.length)')],
     suites: ['test/kv/digest.test.ts'],
     beyondSimulation: 'it disables a check, but corrupts no replica',
@@ -59,7 +57,6 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'D11',
     what: 'members of another cluster are admitted',
-    isStarred: true,
     patches: [
       src(
         'transport/handshake.ts',
@@ -78,7 +75,6 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'H12',
     what: 'a rejection in a verdict stops a node although its MAC is invalid',
-    isStarred: true,
     patches: [
       src(
         'transport/handshake.ts',
@@ -118,7 +114,6 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'N1',
     what: 'a tick after a stall counts before the sockets are read',
-    isStarred: true,
     patches: [
       src('node/driver/ticker.ts', 'clock.soon(() => this.#advance(this.#planned))', 'this.#advance(this.#planned)'),
     ],
@@ -139,7 +134,6 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'H1',
     what: 'the client writes keys with dots into the path, where URL parsers fold them',
-    isStarred: true,
     patches: [src('client/entries/keys.ts', '[A-Za-z0-9_~-]+(?:\\.[A-Za-z0-9_~-]+)*`', '[A-Za-z0-9_~.-]+`')],
     suites: ['test/client/keys.test.ts'],
     beyondSimulation: 'its requests do not pass a URL parser',
@@ -160,7 +154,6 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'H8a',
     what: 'the client reports a broken connection as not applied',
-    isStarred: true,
     patches: [
       src(
         'client/connection/attempt.ts',
@@ -173,14 +166,12 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'H8b',
     what: 'a node reports a proposed write that timed out as not applied',
-    isStarred: true,
     patches: [src('node/writes/pending-write.ts', '  if (isProposed(write)) {', '  if (false) {')],
     suites: ['test/node/writes.test.ts'],
   },
   {
     id: 'H9',
     what: 'the client retries writes whose outcome is unknown',
-    isStarred: true,
     patches: [
       src(
         'client/connection/retry-policy.ts',
@@ -238,7 +229,6 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'D8c',
     what: 'a leader that is low on disk space keeps leading, and rejects writes that others could store',
-    isStarred: true,
     patches: [src('node/quorate-node.ts', '    void this.#automaticTransfer.check()\n', '')],
     suites: ['test/node/disk-space.test.ts'],
   },

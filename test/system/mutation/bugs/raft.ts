@@ -15,21 +15,18 @@ const ELECTIONS: readonly Bug[] = [
   {
     id: 'E1a',
     what: 'a vote is granted before it is durable',
-    isStarred: true,
     patches: [core('election.ts', '!role.isGrantPending || !core.isVoteDurable ||', '!role.isGrantPending ||')],
     suites: [EXPLORATION, RANDOM],
   },
   {
     id: 'E1b',
     what: 'a candidate requests votes before its own is durable',
-    isStarred: true,
     patches: [core('election.ts', 'role.isRequested || !core.isVoteDurable) return', 'role.isRequested) return')],
     suites: [EXPLORATION, RANDOM],
   },
   {
     id: 'E3a',
     what: 'term and index of the last entry are compared separately',
-    isStarred: true,
     patches: [
       core(
         'log.ts',
@@ -42,7 +39,6 @@ const ELECTIONS: readonly Bug[] = [
   {
     id: 'E3b',
     what: 'only a longer log is up to date, whatever its last term',
-    isStarred: true,
     patches: [
       core(
         'log.ts',
@@ -61,7 +57,6 @@ const ELECTIONS: readonly Bug[] = [
   {
     id: 'E5a',
     what: 'a vote that arrives twice counts twice',
-    isStarred: true,
     patches: [
       core(
         'election.ts',
@@ -83,7 +78,6 @@ const ELECTIONS: readonly Bug[] = [
   {
     id: 'E5b',
     what: 'votes of an earlier term count',
-    isStarred: true,
     patches: [
       core(
         'terms.ts',
@@ -97,7 +91,6 @@ const ELECTIONS: readonly Bug[] = [
   {
     id: 'E6',
     what: 'half of the voters are a quorum',
-    isStarred: true,
     patches: [core('quorum.ts', 'Math.floor(count / 2) + 1', 'Math.ceil(count / 2)')],
     suites: ['test/raft/quorum.test.ts'],
   },
@@ -137,7 +130,6 @@ const ELECTIONS: readonly Bug[] = [
   {
     id: 'E11',
     what: 'a leader that gets no responses keeps leading',
-    isStarred: true,
     patches: [
       core(
         'election.ts',
@@ -161,7 +153,6 @@ const LOG: readonly Bug[] = [
   {
     id: 'L1',
     what: 'entries of earlier terms are committed by counting copies (figure 8)',
-    isStarred: true,
     patches: [core('acknowledgements.ts', ' || core.log.termAt(index) !== core.term) return', ') return')],
     suites: [EXPLORATION],
     narrowedTo: 'figure 8',
@@ -169,7 +160,6 @@ const LOG: readonly Bug[] = [
   {
     id: 'L2',
     what: 'a late, short append truncates a longer log that agrees',
-    isStarred: true,
     patches: [
       core(
         'log.ts',
@@ -182,7 +172,6 @@ const LOG: readonly Bug[] = [
   {
     id: 'L5',
     what: 'a prev entry below the in-memory log is treated as a conflict',
-    isStarred: true,
     patches: [
       core(
         'log.ts',
@@ -195,7 +184,6 @@ const LOG: readonly Bug[] = [
   {
     id: 'L6',
     what: 'an acknowledgement covers the whole log instead of what the append proved',
-    isStarred: true,
     patches: [
       core(
         'following.ts',
@@ -208,7 +196,6 @@ const LOG: readonly Bug[] = [
   {
     id: 'L7',
     what: 'the hint in a rejection counts as a match',
-    isStarred: true,
     patches: [
       core(
         'acknowledgements.ts',
@@ -287,7 +274,6 @@ const LOG: readonly Bug[] = [
   {
     id: 'M4',
     what: 'the configuration in a snapshot is ignored',
-    isStarred: true,
     patches: [core('log.ts', '    this.configurations.restore(state.index, state.confState, isHeld)\n', '')],
     suites: [REPLICATION],
     beyondSimulation: 'the configuration of its clusters never changes',
@@ -298,7 +284,6 @@ const READ: readonly Bug[] = [
   {
     id: 'R1',
     what: 'a new leader serves reads before it has committed in its term',
-    isStarred: true,
     patches: [
       core(
         'reads.ts',
@@ -311,7 +296,6 @@ const READ: readonly Bug[] = [
   {
     id: 'R2',
     what: 'a leader serves reads without confirming its leadership',
-    isStarred: true,
     patches: [
       core('reads.ts', "role.reads.add({ kind: 'local', id })", 'core.out.confirmRead(id, core.log.commitIndex)'),
     ],
@@ -326,14 +310,12 @@ const READ: readonly Bug[] = [
   {
     id: 'R3',
     what: 'acknowledgements of earlier rounds confirm later reads',
-    isStarred: true,
     patches: [core('reads.ts', '    this.number++\n', '    this.number = 1\n')],
     suites: [READS, RANDOM],
   },
   {
     id: 'R4',
     what: 'a read index response from an earlier term is accepted',
-    isStarred: true,
     patches: [
       core(
         'terms.ts',
@@ -355,7 +337,6 @@ const SNAPSHOTS: readonly Bug[] = [
   {
     id: 'S1b',
     what: "the term of a snapshot's last entry is forgotten",
-    isStarred: true,
     patches: [
       core(
         'log.ts',
@@ -368,7 +349,6 @@ const SNAPSHOTS: readonly Bug[] = [
   {
     id: 'S3',
     what: 'a snapshot older than the commit index is installed',
-    isStarred: true,
     patches: [core('following.ts', 'snapshot.index <= log.commitIndex || isHeld', 'isHeld')],
     suites: [EXPLORATION],
     narrowedTo: 'the same snapshot again and again',
@@ -376,7 +356,6 @@ const SNAPSHOTS: readonly Bug[] = [
   {
     id: 'S4',
     what: "the suffix of the log is kept though its entry at the snapshot's index conflicts",
-    isStarred: true,
     patches: [
       core(
         'log.ts',

@@ -15,7 +15,6 @@ export const RESTORE_BUGS: readonly Bug[] = [
   {
     id: 'B1',
     what: 'the upload time of a segment is taken for the time of its writes, so a restore stops inside a backlog',
-    isStarred: true,
     patches: [
       restore(
         'restore-plan.ts',

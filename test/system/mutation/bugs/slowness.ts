@@ -11,7 +11,6 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
   {
     id: 'E20',
     what: 'an election times out while its votes are being persisted, and the next term discards them',
-    isStarred: true,
     patches: [
       src(
         'raft/election.ts',
@@ -25,7 +24,6 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
   {
     id: 'E21',
     what: 'heartbeats wait behind large appends, and their sender counts as silent',
-    isStarred: true,
     patches: [
       src('transport/raft-sender.ts', "boolean => type === 'append-entries'", 'boolean => !type'),
       src('raft/traffic.ts', '  const { role } = core\n', '  const { role } = core\n  if (role) return\n'),

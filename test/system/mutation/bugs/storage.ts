@@ -23,7 +23,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'E2',
     what: 'term and vote are lost with the segment that held them',
-    isStarred: true,
     patches: [
       wal('raft-log.ts', '          await this.#voteFile.write(record.hardState)\n', ''),
       wal(
@@ -37,7 +36,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'L3',
     what: 'hard state, truncation and entries of one append are separate writes',
-    isStarred: true,
     patches: [
       wal('raft-log.ts', 'await this.#write(records)', 'for (const record of records) await this.#write([record])'),
     ],
@@ -46,7 +44,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D1',
     what: 'the log is written without waiting for the disk',
-    isStarred: true,
     patches: [
       wal('segment-files.ts', "{ mode: 'update', isDurable: true }", "{ mode: 'update', isDurable: false }"),
       wal(
@@ -60,7 +57,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D3',
     what: 'a log continues after a failed sync',
-    isStarred: true,
     patches: [wal('raft-log.ts', 'if (this.#failure !== undefined) return Promise.reject(this.#failure)\n', '')],
     suites: ['test/storage/wal/disk-use.test.ts'],
     beyondSimulation: 'the driver stops at the first failure and makes no further calls',
@@ -68,7 +64,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D4',
     what: 'an incomplete last write is accepted',
-    isStarred: true,
     patches: [
       wal('frame.ts', 'return chainedChecksum(body, chain) === header.bodyChecksum ? body : undefined', 'return body'),
     ],
@@ -77,7 +72,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D5a',
     what: 'frames that are read back are not verified',
-    isStarred: true,
     patches: [
       wal('frame.ts', 'return chainedChecksum(body, chain) === header.bodyChecksum ? body : undefined', 'return body'),
     ],
@@ -86,7 +80,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D5b',
     what: 'a corrupt frame before intact ones is removed like a torn write',
-    isStarred: true,
     patches: [
       wal(
         'recovery.ts',
@@ -99,7 +92,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D5c',
     what: 'the checksum of stored values is not verified',
-    isStarred: true,
     patches: [
       state(
         'format/stored-value.ts',
@@ -113,7 +105,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D8a',
     what: 'a full disk is ignored by the log',
-    isStarred: true,
     patches: [
       wal(
         'raft-log.ts',
@@ -126,7 +117,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'A1',
     what: 'the applied index is written separately from the data',
-    isStarred: true,
     patches: [
       state(
         'table/write-behind.ts',
@@ -139,7 +129,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'S1a',
     what: 'a received state is not compared with its digest',
-    isStarred: true,
     patches: [
       state('snapshots/snapshot-receiver.ts', 'if (difference !== undefined) throw', 'if (difference === "") throw'),
       state(
@@ -154,14 +143,12 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'S2a',
     what: 'the pointer file is renamed before its content is durable',
-    isStarred: true,
     patches: [state('disk/pointer-file.ts', '      await handle.sync()\n', '')],
     suites: [STATE, SWEEP],
   },
   {
     id: 'S2b',
     what: "the pointer file's new name is not made durable",
-    isStarred: true,
     patches: [
       state(
         'disk/pointer-file.ts',
@@ -180,14 +167,12 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D17a',
     what: 'a read of the database may overlap several writes, and LevelDB confuses the versions of a key',
-    isStarred: true,
     patches: [state('disk/read-fence.ts', '      await this.#older.over()\n', '')],
     suites: ['test/storage/state-db/read-fence.quick.test.ts'],
   },
   {
     id: 'D17b',
     what: 'an old version of a pointer is not detected after a start',
-    isStarred: true,
     patches: [state('startup-scan.ts', 'if (this.#keys === meta.liveKeys &&', 'if (this.#keys >= 0 ||')],
     suites: ['test/storage/state-db/startup-scan.test.ts'],
     beyondSimulation: 'its database never loses a version',
@@ -311,7 +296,6 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'A19',
     what: 'old records are dropped before the progress of their removal is on disk',
-    isStarred: true,
     patches: [
       state(
         'history/history-remover.ts',

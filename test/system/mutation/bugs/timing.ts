@@ -98,7 +98,6 @@ export const TIMING_BUGS: readonly Bug[] = [
   {
     id: 'T6c',
     what: 'backoff: a retry starts too late to finish',
-    isStarred: true,
     patches: [{ file: 'src/client/connection/timing.ts', find: 'LEFT_MS_MIN = 50', replace: 'LEFT_MS_MIN = 0' }],
     suites: ['test/client/call.test.ts'],
     narrowedTo: 'a rejected write does not become unknown',
@@ -106,7 +105,6 @@ export const TIMING_BUGS: readonly Bug[] = [
   },
   {
     id: 'T19',
-    isStarred: true,
     what: 'background requests inherit the async context of an old call',
     patches: [{ file: 'src/client/connection/detached.ts', find: 'AT_LOAD.runInAsyncScope(work)', replace: 'work()' }],
     suites: ['test/client/async-context.isolated.test.ts'],

@@ -7,7 +7,6 @@ export const VERSION_BUGS: readonly Bug[] = [
   {
     id: 'V1',
     what: 'the cluster version is raised although a connected member runs the older release',
-    isStarred: true,
     patches: [src('node/cluster/upgrade.ts', 'hello === undefined || supportOf(hello) < to', 'hello === undefined')],
     suites: ['test/node/upgrade.test.ts'],
   },
