@@ -8,7 +8,7 @@ const scripts = {
   worker: 'src/server/embed/worker-main.ts',
   relay: 'src/stores/relay-worker.ts',
   'backup-process': 'src/backup/schedule/subprocess-main.ts',
-  preload: 'src/subprocess/preload-main.ts',
+  preload: 'src/platform/preload-main.ts',
 }
 
 await bundleModules({ entryPoints: { index: 'src/index.ts', ...dualFormat, ...scripts }, outdir })

@@ -18,6 +18,7 @@ import { makeDurableDirectories } from '../storage/make-directories.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { openStateStorage, prepareLevelDb } from '../storage/state-db/index.ts'
 import { openRaftLog } from '../storage/wal/open-raft-log.ts'
+import { syncFile } from '../platform/files.ts'
 import { newAdministrator, bootstrapEntries } from './bootstrap-entries.ts'
 import { Replay } from './replay.ts'
 
@@ -218,16 +219,6 @@ async function syncTree(path: string): Promise<void> {
     else await syncFile(`${path}/${entry.name}`)
   }
   await nodeFileSystem.syncDirectory(path)
-}
-
-async function syncFile(path: string): Promise<void> {
-  // Copies of read-only files are read-only too. Only Windows needs write access for a sync.
-  const file = await fs.open(path, process.platform === 'win32' ? 'r+' : 'r')
-  try {
-    await file.datasync()
-  } finally {
-    await file.close()
-  }
 }
 
 async function publish(path: string): Promise<void> {

@@ -2,10 +2,11 @@
 // empty database in the directory is kept open. The operating system releases the lock when the process exits or
 // crashes.
 import { statSync } from 'node:fs'
-import { symlink } from 'node:fs/promises'
+import { open, symlink } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Level } from 'level'
 
+import { LEVELDB_LOCKS_BY_OPENING } from '../platform/files.ts'
 import { DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { explainLockFailure } from './leveldb-lock-error.ts'
@@ -102,7 +103,7 @@ const lockedError = (path: string, error?: unknown): DataDirectoryError =>
   )
 
 function fileId(path: string): string {
-  const { dev, ino } = statSync(path)
+  const { dev, ino } = statSync(path, { bigint: true })
   return `${dev}:${ino}`
 }
 
@@ -116,9 +117,19 @@ export async function lockReadOnly(path: string, scratch: string): Promise<Direc
   if (statSync(file, { throwIfNoEntry: false }) === undefined) return undefined
   // Closing any descriptor of the file would release the lock that this process already holds.
   if (ownLocks.has(fileId(file))) throw lockedError(path)
+  if (LEVELDB_LOCKS_BY_OPENING) return await holdOpen(file, path)
   await symlink(file, `${scratch}/LOCK`)
   const lock = await tryLock(scratch, path)
   return lock instanceof Error ? undefined : lock
+}
+
+async function holdOpen(file: string, dataDir: string): Promise<DirectoryLock> {
+  try {
+    const handle = await open(file)
+    return { release: () => handle.close() }
+  } catch (error) {
+    throw (error as NodeJS.ErrnoException).code === 'EBUSY' ? lockedError(dataDir, error) : error
+  }
 }
 
 async function removeDatabase(fileSystem: FileSystem, path: string): Promise<void> {

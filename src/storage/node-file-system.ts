@@ -1,11 +1,9 @@
 // Implements FileSystem with the callback API of node:fs, at one thread pool round trip per operation.
 import fs from 'node:fs'
 
+import { CAN_SYNC_DIRECTORIES, DURABLE_FLAG } from '../platform/files.ts'
 import { FileSystemError } from './errors.ts'
 import type { FileHandle, FileSystem, OpenOptions } from './file-system.ts'
-
-// O_DSYNC flushes to the device on Linux. On macOS it does not, but libuv's fdatasync does.
-const DURABLE_FLAG = process.platform === 'linux' ? fs.constants.O_DSYNC : undefined
 
 /** Runs one callback-style operation. Errors become a FileSystemError with the path. */
 function call<T>(
@@ -114,8 +112,7 @@ export class NodeFileSystem implements FileSystem {
   }
 
   async syncDirectory(path: string): Promise<void> {
-    // Windows cannot sync directories. Its file systems journal directory changes before the call returns.
-    if (process.platform === 'win32') return
+    if (!CAN_SYNC_DIRECTORIES) return
     const fd = await call<number>('open', path, (done) => fs.open(path, fs.constants.O_RDONLY, done))
     try {
       await call<void>('sync directory', path, (done) => fs.fsync(fd, (error) => done(error, undefined)))

@@ -1,7 +1,7 @@
 // The supervisor's handle on the process of one store's node.
 import type { ChildProcess } from 'node:child_process'
 import type { Logger } from '../node/ports.ts'
-import { forkChild } from '../subprocess/fork-child.ts'
+import { forkChild } from '../platform/fork-child.ts'
 import { writeLogLine } from '../server/observability/logger.ts'
 import { PendingCalls, type CallRequest, type CallResponse } from './calls.ts'
 import type { ChildRequest, ChildSetup, MachineProcesses } from './child-control.ts'

@@ -1,14 +1,10 @@
 // The resolver of this thread. Discovery and the transport share it, so that neither repeats the other's lookups.
-import dns from 'node:dns'
 import type { LookupFunction } from 'node:net'
 import { HostResolver } from '../lib/host-resolver.ts'
 import { systemClock } from '../system-clock.ts'
+import { lookUpHost } from '../platform/host-lookup.ts'
 
-/** For an IP address, `dns.lookup` calls back in the next tick and uses no thread. */
-export const systemResolver = new HostResolver(systemClock, (host, done) =>
-  // These are the hints that `net.connect` uses.
-  dns.lookup(host, { all: true, hints: process.platform === 'win32' ? 0 : dns.ADDRCONFIG }, done),
-)
+export const systemResolver = new HostResolver(systemClock, lookUpHost)
 
 /** The `lookup` option for `net.connect`. */
 export const sharedLookup: LookupFunction = (host, { all }, done) => {

@@ -1,7 +1,8 @@
 // Tests how the open file limit is divided, including when it changes at run time.
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
-import { lowFileLimitWarning, fileShares, openFilesLimit } from '../../src/server/open-files.ts'
+import { lowFileLimitWarning, fileShares } from '../../src/server/open-files.ts'
+import { openFilesLimit } from '../../src/platform/descriptors.ts'
 
 it.each([256, 1_024, 4_096, 20_000, 1_048_576])('a limit of %i files leaves room for every component', (limit) => {
   const { data, clients } = fileShares(limit)
@@ -23,7 +24,7 @@ it('a low limit produces advice that names both shares', () => {
 })
 
 it.runIf(process.platform === 'linux')('reads the current limit', () => {
-  const script = `import('${new URL('../../src/server/open-files.ts', import.meta.url).href}').then(({ openFilesLimit }) => {
+  const script = `import('${new URL('../../src/platform/descriptors.ts', import.meta.url).href}').then(({ openFilesLimit }) => {
       const before = openFilesLimit()
       require('node:child_process').execFileSync('prlimit', ['--pid', String(process.pid), '--nofile=700:700'])
       console.log(before > 700 && openFilesLimit())

@@ -1,6 +1,6 @@
 // Detection of the memory limit, with simulated cgroup files.
 import { expect, it } from 'vitest'
-import { containerLimit } from '../../src/server/memory-limit.ts'
+import { containerLimit } from '../../src/platform/memory.ts'
 
 const [LOW, HIGH] = [2 ** 27, 2 ** 29]
 const V1 = '5:cpu:/other\n4:memory:/a/b\n0::/\n'

@@ -5,7 +5,14 @@
 // there, or if a drive was seen there before.
 import { promises as fs } from 'node:fs'
 import { ArchiveError } from '../format/errors.ts'
-import { configuredMounts, isWithin, mountsAbove, SYSTEM_FILES, textOf, type MountFiles } from './mount-tables.ts'
+import {
+  configuredMounts,
+  isWithin,
+  mountsAbove,
+  SYSTEM_FILES,
+  textOf,
+  type MountFiles,
+} from '../../platform/mount-tables.ts'
 
 const MARKER_TEXT =
   'Quorate stores backups on the drive mounted next to this file. While this file exists, it does not use that directory unless a drive is mounted. ' +

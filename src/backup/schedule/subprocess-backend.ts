@@ -4,7 +4,7 @@ import type { ChildProcess } from 'node:child_process'
 import { ArchiveError } from '../format/errors.ts'
 import { deferred, type Deferred } from '../../lib/deferred.ts'
 import { IS_SOURCE, packageFile } from '../../package-root.ts'
-import { forkChild } from '../../subprocess/fork-child.ts'
+import { forkChild } from '../../platform/fork-child.ts'
 import type { SubprocessResponse, SubprocessRequest } from './subprocess-main.ts'
 import type { ArchiveBackend } from './backend.ts'
 

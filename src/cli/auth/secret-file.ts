@@ -19,7 +19,7 @@ export class SecretFile {
   static claim(path: string): SecretFile {
     let file: number | undefined
     try {
-      file = openSync(path, 'ax+', 0o600)
+      file = openSync(path, 'wx', 0o600)
       writeSync(file, ' '.repeat(RESERVED_BYTES))
       return new SecretFile(path, file)
     } catch (error) {
@@ -34,8 +34,8 @@ export class SecretFile {
   }
 
   keep(secret: string): void {
-    ftruncateSync(this.#file)
-    writeSync(this.#file, secret)
+    const length = writeSync(this.#file, secret, 0)
+    ftruncateSync(this.#file, length)
     fsyncSync(this.#file)
     closeSync(this.#file)
   }

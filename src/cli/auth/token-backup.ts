@@ -1,17 +1,18 @@
 // Protects the first admin token against a repeated `quorate auth init > admin.token`. On the second run the shell
 // truncates the file before the command can fail, and the token cannot be recreated. The first run therefore saves a
 // backup next to the file, and the second run restores it.
-import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { NewToken } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { writeJson } from '../shared/output.ts'
 import { openClient, type CommandContext } from '../shared/run-command.ts'
+import { pathOfDescriptor } from '../../platform/descriptors.ts'
 
 /** Returns the path of the backup, or undefined if the platform does not expose the path of a file descriptor. */
 export function backUpToken(file: number, { id, token }: NewToken): string | undefined {
-  const path = pathOf(file)
+  const path = pathOfDescriptor(file)
   if (path === undefined) return undefined
   const copy = `${path}.${id}~`
   writeFileSync(copy, `${token}\n`, { flag: 'wx', mode: 0o600 })
@@ -24,7 +25,7 @@ export async function restoreToken(
   file: number,
   options: CommonOptions,
 ): Promise<string | undefined> {
-  const path = pathOf(file)
+  const path = pathOfDescriptor(file)
   if (path === undefined) return undefined
   const directory = dirname(path)
   const isCopy = (name: string): boolean => name.startsWith(`${basename(path)}.`) && name.endsWith('~')
@@ -40,12 +41,4 @@ export async function restoreToken(
     return tokenFile
   }
   return undefined
-}
-
-function pathOf(file: number): string | undefined {
-  try {
-    return readlinkSync(`/proc/self/fd/${file}`)
-  } catch {
-    return undefined
-  }
 }

@@ -1,7 +1,7 @@
 // Runs `quorate dev`: a local cluster with one process per node, as in production.
 import pc from 'picocolors'
 import { IS_SOURCE, packageFile } from '../../package-root.ts'
-import { watchReader } from '../shared/reader-watch.ts'
+import { watchReader } from '../../platform/reader-watch.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 import { prepareCertificates } from './dev-certificates.ts'
 import { checkUnused, prepareDirectory } from './dev-directory.ts'

@@ -2,8 +2,8 @@
 // receives a signal.
 import { spawn, type ChildProcess } from 'node:child_process'
 import { isatty } from 'node:tty'
-import { Watchdog, MARKER_VARIABLE } from './watchdog.ts'
-import { hasTerminal, processGroup, processTree, type CommandProcesses } from './command-processes.ts'
+import { Watchdog, MARKER_VARIABLE } from '../../platform/command-watchdog.ts'
+import { hasTerminal, processGroup, processTree, type CommandProcesses } from '../../platform/command-processes.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal } from '../shared/output.ts'
 import { SAME_SIGNAL_MS, STOP_SIGNALS, type StopSignal } from '../shared/signals.ts'

@@ -1,7 +1,7 @@
 // Terminates the processes of a command with SIGTERM, followed by SIGKILL after a deadline. The earliest deadline
 // applies.
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { CommandProcesses } from './command-processes.ts'
+import type { CommandProcesses } from '../../platform/command-processes.ts'
 
 /** How long to wait after SIGKILL before giving up on processes, which may belong to another user. */
 const KILL_TIMEOUT_MS = 1_000

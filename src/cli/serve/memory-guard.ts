@@ -1,13 +1,13 @@
 // The last line of defence in a container. The budget counts live requests, but not garbage or anything else in the
 // process, so this guard compares the real memory use with `--memory-limit`. It is consulted for every large
 // reservation, and polls for a while after every garbage collection. An idle process does not poll.
-import { openSync, readSync } from 'node:fs'
 import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Logger } from '../../node/ports.ts'
-import { loadMallocTrim } from './malloc-trim.ts'
-import { privateBytesIn, unguardedMemory, type ProcessMemory } from '../../server/memory-limit.ts'
+import { loadMallocTrim } from '../../platform/malloc-trim.ts'
+import { unguardedMemory, type ProcessMemory } from '../../server/memory-limit.ts'
+import { ownPrivateBytes } from '../../platform/memory.ts'
 
 /** Above this share of the limit, garbage is collected whenever the process has used `GROWTH_SHARE` of the rest. */
 const COLLECT_SHARE = 0.5
@@ -105,18 +105,8 @@ export function memoryGuard(system: GuardedProcess): (bytes: number) => boolean 
   }
 }
 
-/** The file stays open, because opening it costs more than reading it. */
-let statusFile: number | undefined
-const status = Buffer.allocUnsafeSlow(16_384)
-
 function usedBytes(): number {
-  try {
-    statusFile ??= openSync('/proc/self/status', 'r')
-    const text = status.toString('latin1', 0, readSync(statusFile, status, 0, status.length, 0))
-    return privateBytesIn(text) || v8Bytes()
-  } catch {
-    return v8Bytes()
-  }
+  return ownPrivateBytes() || v8Bytes()
 }
 
 /** Most of the total, for when the system does not report it or no file descriptor is free. */

@@ -1,5 +1,5 @@
 // The processes of a machine: the one that runs the node of `main` and the store supervisor, and one for each store.
-import { killIfExitHangs } from './exit-watchdog.ts'
+import { killIfExitHangs } from '../../platform/exit-watchdog.ts'
 import { systemClock } from '../../system-clock.ts'
 import type { NodeConfig } from '../../server/config/index.ts'
 import type { SharedLimit } from '../../server/memory-limit.ts'

@@ -1,6 +1,7 @@
 // The process facilities that data commands use: streams, signals and the exit code. Tests substitute their own.
-import { fstatSync, writeFileSync } from 'node:fs'
-import { watchReader } from './reader-watch.ts'
+import { writeFileSync } from 'node:fs'
+import { watchReader } from '../../platform/reader-watch.ts'
+import { statDescriptor } from '../../platform/descriptors.ts'
 import type { StopSignal } from './signals.ts'
 
 export interface DataIo {
@@ -47,7 +48,7 @@ export const processIo = (): DataIo => ({
  * remainder or reports an error.
  */
 function withCompleteWrites(stream: OutputStream & { readonly fd: number }): OutputStream {
-  if (!fstatSync(stream.fd).isFile()) return stream
+  if (!statDescriptor(stream.fd).isFile()) return stream
   return {
     file: stream.fd,
     write(chunk, done) {

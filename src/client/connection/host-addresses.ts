@@ -1,19 +1,16 @@
 // Chooses among the addresses of one host name. Node.js tries the next address only if a connection cannot be
 // established, but the kernel of a frozen node still accepts connections. The addresses therefore form a queue: new
 // connections use the first one, and it moves to the end when it fails.
-import dns from 'node:dns'
 import type { LookupFunction, Socket } from 'node:net'
 import { HostResolver, type Resolution, type ResolvedAddress } from '../../lib/host-resolver.ts'
+import { lookUpHost } from '../../platform/host-lookup.ts'
 import { isLiteralAddress } from './endpoint-address.ts'
 import { now } from './real-timers.ts'
 import { lookupWaitMs } from './timing.ts'
 import { SYSTEM_CLOCK, type RequestProgress, type TransportRequest, type TransportResponse } from './transport.ts'
 
 /** All clients share the resolver, because they share the threads that run lookups. */
-const resolver = new HostResolver(SYSTEM_CLOCK, (host, done) =>
-  // These are the hints that `net.connect` uses.
-  dns.lookup(host, { all: true, hints: process.platform === 'win32' ? 0 : dns.ADDRCONFIG }, done),
-)
+const resolver = new HostResolver(SYSTEM_CLOCK, lookUpHost)
 
 /** How long a request must have waited before its cancellation counts against the address. */
 const SILENT_MS = {

@@ -1,6 +1,7 @@
 // Wraps the file descriptor that log lines are written to: a file, pipe, terminal or socket. Writes never block on a
 // reader.
-import { close, closeSync, constants, fstatSync, openSync, stat, write, writeSync } from 'node:fs'
+import { close, closeSync, constants, openSync, stat, write, writeSync } from 'node:fs'
+import { reopenNonBlocking, statDescriptor } from '../../platform/descriptors.ts'
 
 export interface LogSink {
   /** Writes some or all of the bytes, or fails. Files are written on the thread pool, because a disk can be slow. */
@@ -24,27 +25,27 @@ export class FollowingSink implements LogSink {
   bytes = 0
   readonly #path: string
   #fd: number
-  #inode: number
+  #inode: bigint
 
   constructor(path: string) {
     this.#path = path
     this.#fd = openForAppending(path)
-    this.#inode = fstatSync(this.#fd).ino
+    this.#inode = statDescriptor(this.#fd).ino
   }
 
   /** Call it only when no write is in flight. If it throws, the previous file stays open. */
   reopen(): void {
     const previous = this.#fd
     this.#fd = openForAppending(this.#path)
-    this.#inode = fstatSync(this.#fd).ino
+    this.#inode = statDescriptor(this.#fd).ino
     this.bytes = 0
     close(previous)
   }
 
   write(bytes: Uint8Array, done: (error: Error | null, written: number) => void): void {
-    stat(this.#path, (statError, found) => {
+    stat(this.#path, { bigint: true }, (statError, found) => {
       try {
-        if (statError === null && found.ino === this.#inode) this.bytes = found.size
+        if (statError === null && found.ino === this.#inode) this.bytes = Number(found.size)
         else this.reopen()
       } catch (error) {
         return done(error as Error, 0)
@@ -66,20 +67,15 @@ export class FollowingSink implements LogSink {
 /** Returns a sink for this process's stderr. */
 export function standardError(): LogSink {
   const fd = 2
-  if (fstatSync(fd).isFile()) return sinkOf(fd)
-  try {
-    // Reopen stderr so that non-blocking mode does not affect other processes that share the descriptor.
-    return sinkOf(openSync(`/proc/self/fd/${fd}`, O_WRONLY | O_NONBLOCK | O_NOCTTY))
-  } catch {
-    // Sockets cannot be reopened, and some systems have no /proc. Accessing `process.stderr` makes Node.js set the
-    // descriptor itself to non-blocking.
-    void process.stderr
-    return sinkOf(fd)
-  }
+  if (statDescriptor(fd).isFile()) return sinkOf(fd)
+  const reopened = reopenNonBlocking(fd)
+  // Accessing `process.stderr` makes Node.js set the descriptor itself to non-blocking.
+  if (reopened === undefined) void process.stderr
+  return sinkOf(reopened ?? fd)
 }
 
 function sinkOf(fd: number): LogSink {
-  const isFile = fstatSync(fd).isFile()
+  const isFile = statDescriptor(fd).isFile()
   return {
     write(bytes, done) {
       if (isFile) return write(fd, bytes, done)

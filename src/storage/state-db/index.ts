@@ -3,6 +3,7 @@ import type { KvMeta } from '../../kv/types.ts'
 import type { Clock, ClusterConfiguration, Logger, StateStorage } from '../../node/ports.ts'
 import type { FileSystem } from '../file-system.ts'
 import { nodeFileSystem } from '../node-file-system.ts'
+import { LEVELDB_MAPS_FILES } from '../../platform/files.ts'
 import type { EngineStore } from './disk/engine.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore, MAPPED_FILES_MAX, type LevelDbOptions } from './disk/leveldb-engine.ts'
 import { PARTITION_LIMITS } from './history/partition-rule.ts'
@@ -59,6 +60,7 @@ export interface OpenStateOptions extends Partial<StateDbLimits> {
  * returned options limit the number of open files. Temporarily creates `maps` in `directory`.
  */
 export async function prepareLevelDb(directory: string, logger: Logger): Promise<Partial<LevelDbOptions>> {
+  if (!LEVELDB_MAPS_FILES) return {}
   try {
     await keepFilesUnmapped(`${directory}/maps`)
     return {}

@@ -17,7 +17,7 @@ import { childReport, storeRow } from '../rows.ts'
 
 const current = vi.hoisted(() => ({ machine: undefined, fileCalls: new Set() }))
 
-vi.mock('../../../src/subprocess/fork-child.ts', () => ({ forkChild: () => new ScriptedChild(current.machine) }))
+vi.mock('../../../src/platform/fork-child.ts', () => ({ forkChild: () => new ScriptedChild(current.machine) }))
 vi.mock('node:worker_threads', async (original) => ({
   ...(await original()),
   Worker: startRelay,

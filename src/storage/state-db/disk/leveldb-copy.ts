@@ -5,6 +5,7 @@
 // copy would reuse its file number and truncate it.
 import { constants, promises as fs } from 'node:fs'
 import { FileSystemError } from '../../errors.ts'
+import { linkOrCopy } from '../../../platform/files.ts'
 import { readVersion } from './leveldb-manifest.ts'
 
 /** The copy restarts whenever a LevelDB compaction finishes during it, which is rare without writes. */
@@ -27,7 +28,7 @@ async function copyOnce(from: string, to: string): Promise<boolean> {
   await fs.writeFile(`${to}/CURRENT`, `${manifest}\n`)
   let isComplete = true
   try {
-    for (const name of tables.keys()) await link(`${from}/${name}`, `${to}/${name}`)
+    for (const name of tables.keys()) await linkOrCopy(`${from}/${name}`, `${to}/${name}`)
     for (const name of logs) await fs.copyFile(`${from}/${name}`, `${to}/${name}`, constants.COPYFILE_FICLONE)
   } catch (error) {
     // A file disappears only after LevelDB has written a version without it.
@@ -38,15 +39,4 @@ async function copyOnce(from: string, to: string): Promise<boolean> {
   if (isComplete && now.manifest === manifest && now.edits.length === edits.length) return true
   for (const name of [manifest, 'CURRENT', ...tables.keys(), ...logs]) await fs.rm(`${to}/${name}`, { force: true })
   return false
-}
-
-/** Falls back to copying if the file system does not support hard links. */
-async function link(from: string, to: string): Promise<void> {
-  try {
-    await fs.link(from, to)
-  } catch (error) {
-    const { code = '' } = error as NodeJS.ErrnoException
-    if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV'].includes(code)) throw error
-    await fs.copyFile(from, to, constants.COPYFILE_FICLONE)
-  }
 }

@@ -1,12 +1,13 @@
 // Starts every child process of a node, so that a child shares nothing with the node by accident.
 import { fork, type ChildProcess, type ForkOptions } from 'node:child_process'
-import { closeSync, constants, fstatSync, openSync } from 'node:fs'
+import { closeSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { isatty } from 'node:tty'
 import { pathToFileURL } from 'node:url'
 import { asBuffer } from '../lib/bytes.ts'
 import { LineSplitter } from '../lib/lines.ts'
 import { packageFile } from '../package-root.ts'
+import { reopenNonBlocking, statDescriptor } from './descriptors.ts'
 
 /** Built from preload-main.ts. */
 const PRELOAD = 'dist/bundle/preload.js'
@@ -44,14 +45,10 @@ export function forkChild(program: string, args: readonly string[], options: Chi
  * this process. The mode does not matter for a file, and a terminal is needed to choose the log format.
  */
 function outputFor(fd: number): 'inherit' | 'pipe' | number {
-  const [output, stderr] = [fstatSync(fd), fstatSync(2)]
+  const [output, stderr] = [statDescriptor(fd), statDescriptor(2)]
   if (output.isFile() || isatty(fd)) return 'inherit'
-  try {
-    return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK)
-  } catch {
-    // Sockets cannot be reopened, and some systems have no /proc. Under systemd, stdout is the same socket as stderr.
-    return output.dev === stderr.dev && output.ino === stderr.ino ? 'pipe' : 'inherit'
-  }
+  // Under systemd, stdout is the same socket as stderr.
+  return reopenNonBlocking(fd) ?? (output.dev === stderr.dev && output.ino === stderr.ino ? 'pipe' : 'inherit')
 }
 
 /** Forwards whole lines, so that the output of different processes does not mix within a line. */

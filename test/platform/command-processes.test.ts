@@ -2,8 +2,8 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { afterEach, expect, test } from 'vitest'
-import { processGroup, processTree, type CommandProcesses } from '../../src/cli/locks/command-processes.ts'
-import { listProcesses, processesOfPs, treeOf } from '../../src/cli/locks/process-table.ts'
+import { processGroup, processTree, type CommandProcesses } from '../../src/platform/command-processes.ts'
+import { listProcesses, processesOfPs, treeOf } from '../../src/platform/process-table.ts'
 import { Terminator } from '../../src/cli/locks/terminator.ts'
 import { waitFor } from '../support/wait-for.ts'
 

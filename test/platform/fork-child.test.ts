@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { expect, it, onTestFinished } from 'vitest'
-import { forkChild } from '../../src/subprocess/fork-child.ts'
+import { forkChild } from '../../src/platform/fork-child.ts'
 import { temporaryDirectory } from '../backup/schedule/test-source.ts'
 
 const execArgv = ['--import', 'tsx']
@@ -55,7 +55,7 @@ it.each([
   const parent = script(
     'parent.mjs',
     `import { constants, readFileSync } from 'node:fs'
-    import { forkChild } from '${new URL('../../src/subprocess/fork-child.ts', import.meta.url).href}'
+    import { forkChild } from '${new URL('../../src/platform/fork-child.ts', import.meta.url).href}'
     const flags = () => parseInt(/flags:\\s*(\\d+)/.exec(readFileSync('/proc/self/fdinfo/2', 'utf8'))[1], 8)
     const report = () => process.stderr.write(flags() & constants.O_NONBLOCK ? '[non-blocking]' : '[blocking]')
     // The compiler of tsx may have inherited stderr.
@@ -71,9 +71,9 @@ it.each([
 it('no other part of a node starts processes', () => {
   const source = join(import.meta.dirname, '../../src')
   const users = readdirSync(source, { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.ts') && !path.startsWith('cli/'))
+    .filter((path) => path.endsWith('.ts') && !/^(?:cli|platform)\b/.test(path))
     .filter((path) =>
       /^import (?!type ).*'node:(?:child_process|cluster)'/m.test(readFileSync(join(source, path), 'utf8')),
     )
-  expect(users).toEqual(['subprocess/fork-child.ts'])
+  expect(users).toEqual([])
 })

@@ -1,0 +1,38 @@
+// The differences between operating systems in syncing, linking and locking files.
+import { constants, promises as fs } from 'node:fs'
+import { IS_LINUX, IS_WINDOWS } from './os.ts'
+
+/** The flag with which every write reaches the device. On macOS, O_DSYNC does not, but libuv's fdatasync does. */
+export const DURABLE_FLAG = IS_LINUX ? constants.O_DSYNC : undefined
+
+/** Windows cannot sync directories. Its file systems journal directory changes before the call returns. */
+export const CAN_SYNC_DIRECTORIES = !IS_WINDOWS
+
+export const LEVELDB_MAPS_FILES = !IS_WINDOWS
+
+/** Whether LevelDB locks a database by opening its lock file exclusively, which any other open handle prevents. */
+export const LEVELDB_LOCKS_BY_OPENING = IS_WINDOWS
+
+export async function syncFile(path: string): Promise<void> {
+  // The file may be read-only. Only Windows needs write access for a sync.
+  if (IS_WINDOWS) await fs.chmod(path, 0o600)
+  const file = await fs.open(path, IS_WINDOWS ? 'r+' : 'r')
+  try {
+    await file.datasync()
+  } finally {
+    await file.close()
+  }
+}
+
+/** Duplicates an immutable file, with a hard link if possible. */
+export async function linkOrCopy(from: string, to: string): Promise<void> {
+  // Windows may be unable to remove any link to a file that LevelDB has open.
+  if (IS_WINDOWS) return await fs.copyFile(from, to)
+  try {
+    await fs.link(from, to)
+  } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException
+    if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV'].includes(code)) throw error
+    await fs.copyFile(from, to, constants.COPYFILE_FICLONE)
+  }
+}
