@@ -39,6 +39,9 @@ interface KnownName {
   readonly addresses: readonly ResolvedAddress[]
   /** A result is reused for as long as its lookup took, so that slow lookups do not run continuously. */
   readonly freshUntilMs: number
+  readonly lookupMs: number
+  /** When the first lookup after this result started. None has succeeded since. */
+  outdatedAtMs?: number
 }
 
 export class HostResolver {
@@ -53,8 +56,8 @@ export class HostResolver {
   }
 
   /**
-   * Calls `done` once, possibly before returning. It gets the last known addresses, if there are any, after
-   * `waitMs`. Returns a function that cancels the call, but not the lookup.
+   * Calls `done` once, possibly before returning. It gets the last known addresses, if there are any, once DNS has had
+   * no result for `waitMs`. Returns a function that cancels the call, but not the lookup.
    */
   resolve(host: string, done: (resolution: Resolution) => void, waitMs = WAIT_MS): () => void {
     const known = this.#known.get(host)
@@ -62,7 +65,8 @@ export class HostResolver {
       done(known.addresses)
       return () => {}
     }
-    const { waiters } = this.#lookups.get(host) ?? this.#start(host)
+    const lookup = this.#lookups.get(host) ?? this.#start(host)
+    const { waiters } = lookup
     const cancel = (): void => {
       waiters.delete(finish)
       timer?.cancel()
@@ -71,7 +75,7 @@ export class HostResolver {
       cancel()
       done(resolution)
     }
-    const timer = known && this.#clock.after(waitMs, () => finish(known.addresses))
+    const timer = known && this.#clock.after(this.#waitLeftMs(known, lookup, waitMs), () => finish(known.addresses))
     waiters.add(finish)
     return cancel
   }
@@ -90,6 +94,13 @@ export class HostResolver {
     return `the DNS lookup of ${host} has been running for ${Math.round(runningMs / 1_000)} s`
   }
 
+  /** Callers share one wait per outage. Each lookup still gets its usual time, because DNS may have recovered. */
+  #waitLeftMs(known: KnownName, { startedAtMs }: Lookup, waitMs: number): number {
+    known.outdatedAtMs ??= startedAtMs
+    const usualMs = Math.min(WAIT_MS + 2 * known.lookupMs, waitMs)
+    return Math.max(0, Math.max(known.outdatedAtMs + waitMs, startedAtMs + usualMs) - this.#clock.now())
+  }
+
   #start(host: string): Lookup {
     const lookup: Lookup = { startedAtMs: this.#clock.now(), waiters: new Set() }
     this.#lookups.set(host, lookup)
@@ -103,7 +114,8 @@ export class HostResolver {
 
   #remember(host: string, addresses: readonly ResolvedAddress[], { startedAtMs }: Lookup): Resolution {
     const now = this.#clock.now()
-    this.#known.set(host, { addresses, freshUntilMs: now + (now - startedAtMs) })
+    const lookupMs = now - startedAtMs
+    this.#known.set(host, { addresses, freshUntilMs: now + lookupMs, lookupMs })
     if (this.#known.size > NAMES_MAX) this.#known.delete(this.#known.keys().next().value!)
     return addresses
   }

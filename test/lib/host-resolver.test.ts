@@ -32,4 +32,29 @@ describe('the resolver', () => {
     clock.advance(30)
     expect([results.slice(1), clock.timerCount]).toEqual([[expected], 0])
   })
+
+  test('waits once per outage, and notices when DNS recovers', () => {
+    const clock = new VirtualClock()
+    const { resolver, lookups } = scriptedResolver(clock)
+    /** Returns how long a caller waits, and its address. The lookup finishes after `lookupMs`, if that is given. */
+    function timed(lookupMs?, address?) {
+      let result
+      let waitedMs = 0
+      resolver.resolve('a', (found) => (result = found), 1_800)
+      for (clock.advance(0); ; clock.advance(1), waitedMs++) {
+        if (waitedMs === lookupMs) lookups.at(-1).finish(addresses(address))
+        if (result !== undefined) break
+      }
+      clock.advance(1_000)
+      return [waitedMs, result[0].address]
+    }
+    timed(40, 'old')
+    expect(timed()).toEqual([1_800, 'old'])
+    expect(timed()).toEqual([0, 'old'])
+    lookups.at(-1).finish(failure('EAI_AGAIN'))
+    expect(timed()).toEqual([110, 'old'])
+    lookups.at(-1).finish(failure('EAI_AGAIN'))
+    expect(timed(80, 'new')).toEqual([80, 'new'])
+    expect(timed(1_700, 'newer')).toEqual([1_700, 'newer'])
+  })
 })
