@@ -78,7 +78,8 @@ function signatureOf(name: string, { typeParameters, parameters, type }: Callabl
   const list = parameters
     .filter((parameter) => parameter.name.getText() !== 'this')
     .map((parameter) => parameter.getText().replace(/^(\w+)(: [^]+) = (?:\{\}|[A-Z_]+)$/, '$1?$2'))
-  const head = name + (typeParameters ? `<${typeParameters.map((one) => one.getText()).join(', ')}>` : '')
+  const generics = typeParameters?.map((one) => one.getText()).filter((text) => text !== '_') ?? []
+  const head = name + (generics.length > 0 ? `<${generics.join(', ')}>` : '')
   const tail = type ? `: ${type.getText()}` : ''
   const line = `${head}(${list.join(', ')})${tail}`
   return line.length <= SIGNATURE_WIDTH_MAX ? line : `${head}(\n${list.map((one) => `  ${one},\n`).join('')})${tail}`

@@ -282,7 +282,7 @@ export class Client {
   async page(options: PageOptions = {}): Promise<Page> {
     checkOptions(options, ALLOWED.page)
     checkScope(options)
-    return this.#core.run(pageRequest(options), options)
+    return this.#core.run(pageRequest(this.#core.pages, options), options)
   }
 
   /** Counts the keys in a range. As in `list`, a string or bytes are short for `{ prefix }`. */
@@ -375,6 +375,8 @@ export class Client {
     return new Watcher(this.#core, options)
   }
 
+  /** For calls on a union; see {@link Unchecked}. @internal */
+  mirror(this: Unchecked, prefix: Key | (MirrorOptions & { readonly prefix: Key }), options?: MirrorOptions): Mirror
   /** For test doubles only; see {@link Unchecked}. @internal */
   mirror(this: never, prefix: Unchecked, options?: MirrorOptions): Mirror
   /** Maintains an in-memory copy of all entries under a prefix: `mirror({ prefix: 'config/' })`. */

@@ -26,6 +26,7 @@ import { checkText } from './options/option-checks.ts'
 import { WriteChecks } from './options/write-checks.ts'
 import type { WriteOutcome } from './sessions/pending-write.ts'
 import { isRejection, preconditionError, rejectionError, unexpectedResultError } from './errors/result-errors.ts'
+import { PageFormat } from './keys/pages.ts'
 import { ReadBatcher } from './calls/read-batcher.ts'
 import { changesKeys, metadataQuery, ChangeMetadataSource, type AnnotatedCommand } from './sessions/change-metadata.ts'
 import type { RequestKind } from './connection/retry-policy.ts'
@@ -60,6 +61,7 @@ export class ClientCore implements CallHost {
   sessions: SessionWriter | undefined
   readonly metadata: ChangeMetadataSource
   readonly checks: WriteChecks
+  readonly pages: PageFormat = new PageFormat()
   readonly order: WriteOrder = new WriteOrder(this)
   readonly releases: ReleaseOrder = new ReleaseOrder(this)
   #isClosed = false

@@ -55,9 +55,9 @@ describe('a binary page', () => {
       types.add(response.headers['content-type'])
       return response
     }
-    await using binary = clientWith(recording({}))
     await using json = clientWith(recording({ accept: 'application/json' }))
     for (let round = 0; round < 24; round++) {
+      await using binary = clientWith(recording({}))
       const options = {
         limit: prng.pick([7, 1_000]),
         reverse: prng.chance(1, 2),
@@ -101,6 +101,42 @@ describe('a binary page', () => {
     expect(() => parsePage(response, false)).toThrow(failure)
     expect(() => parsePage({ ...response, body: body.subarray(0, -1) }, true)).toThrow(failure)
     expect(() => parsePage({ ...response, status: 502 }, true)).toThrow(failure)
+  })
+})
+
+describe.each([
+  ['UTF-8', (body) => Buffer.from(body.toString())],
+  ['base64', (body) => Buffer.from(body.toString('base64'))],
+])('behind a gateway that converts binary pages to %s', (_, convert) => {
+  test.each([
+    ['list', (client) => collect(client.list('p/'))],
+    ['list without values', (client) => collect(client.list('p/', { keysOnly: true }))],
+    ['page', async (client) => (await client.page({ prefix: 'p/' })).entries],
+    [
+      'a mirror',
+      async (client) => {
+        await using mirror = client.mirror('p/')
+        await mirror.ready
+        return [...mirror.values()]
+      },
+    ],
+  ])('%s gives the right result, and the client keeps asking for JSON', async (_name, read) => {
+    await using direct = cluster.client({ timeoutMs: TIMEOUT_MS })
+    // A revision above 127 has a byte that is not ASCII.
+    await Promise.all(Array.from({ length: 200 }, () => direct.put('p/1', 'v')))
+    let damaged = 0
+    await using client = clientWith(async (request, send) => {
+      const response = await send(request)
+      if (response.headers['content-type'] !== BINARY_PAGE) return response
+      damaged++
+      return { ...response, body: convert(Buffer.from(response.body)) }
+    })
+    expect(await read(client)).toEqual(await read(direct))
+    expect(damaged).toBeGreaterThan(0)
+    await client.page()
+    const before = damaged
+    await read(client)
+    expect(damaged).toBe(before)
   })
 })
 

@@ -5,6 +5,7 @@
 // conditional on the key's revision, so neither a late duplicate nor an update can replace a newer key.
 import type { PutCommand } from '../../api/commands.ts'
 import { deferred } from '../../lib/deferred.ts'
+import type { Omittable } from '../../lib/omittable.ts'
 import type { ClientCore } from '../core.ts'
 import { leaseRequest } from './lease-info.ts'
 import { discardLease, grant, newTerm, renew, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
@@ -44,8 +45,10 @@ export interface Registration extends AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** The result of `keepRegistered`. */
-export interface UpdatableRegistration extends Registration {
+/** The result of `keepRegistered`, which always has `update`. A plain `Registration` can be assigned to this type. */
+export interface UpdatableRegistration extends Registration, Omittable<Updatable> {}
+
+interface Updatable {
   /**
    * Changes the value, and resolves when the key has it or that of a later call. Writes the key again if it is missing.
    * Rejects with PRECONDITION_FAILED if another writer has replaced the key, and like `put` during an outage. In both

@@ -15,7 +15,7 @@ import { checkScope } from '../options/scope-check.ts'
 import { omitValues } from '../entries/placeholders.ts'
 import { CursorStore } from '../connection/store-tracking.ts'
 import type { TransportResponse } from '../connection/transport.ts'
-import { PAGE_TYPES, parsePage, type Page } from './pages.ts'
+import type { Page, PageFormat } from './pages.ts'
 
 /** Validates and merges the two arguments of `list` or `count`. The first is a prefix or an object with options. */
 export function rangeArguments(method: 'list' | 'count', range: Key | ListOptions, others: ListOptions): ListOptions {
@@ -28,7 +28,11 @@ export function rangeArguments(method: 'list' | 'count', range: Key | ListOption
 }
 
 /** Only a caller that follows the cursor may allow a partial page, because such a page can be empty. */
-export function pageRequest(options: PageOptions, { allowsPartial = false } = {}): ClientRequest<Page> {
+export function pageRequest(
+  format: PageFormat,
+  options: PageOptions,
+  { allowsPartial = false } = {},
+): ClientRequest<Page> {
   const { limit, cursor, reverse, keysOnly, separator, revision } = options
   if (limit !== undefined && limit > WIRE_LIMITS.pageEntriesMax)
     throw argumentError(
@@ -44,13 +48,18 @@ export function pageRequest(options: PageOptions, { allowsPartial = false } = {}
   if (revision !== undefined) query.push(`revision=${revision}`)
   query.push(...freshness(options))
   const parse = (response: TransportResponse): Page => {
-    const page = parsePage(response, keysOnly === true)
+    const page = format.parse(response, keysOnly === true)
     if (keysOnly === true) omitValues(page.entries)
     return page
   }
   return readRequest('list', '/v1/kv', parse, {
     query,
-    headers: allowsPartial ? PARTIAL_PAGE_HEADERS : PAGE_HEADERS,
+    headers: {
+      ...(allowsPartial && PARTIAL_PAGE_HEADERS),
+      get accept(): string {
+        return format.accept
+      },
+    },
   })
 }
 
@@ -61,8 +70,7 @@ export function countRequest(options: CountOptions): ClientRequest<number> {
   return readRequest('count', '/v1/kv', parseCount, { query, headers: COUNT_HEADERS })
 }
 
-const PAGE_HEADERS = { accept: PAGE_TYPES } as const
-const PARTIAL_PAGE_HEADERS = { ...PAGE_HEADERS, [PARTIAL_PAGE_HEADER.toLowerCase()]: 'true' } as const
+const PARTIAL_PAGE_HEADERS = { [PARTIAL_PAGE_HEADER.toLowerCase()]: 'true' } as const
 const COUNT_HEADERS = { accept: 'application/json' } as const
 
 function parseCount(response: TransportResponse): number {
@@ -102,7 +110,7 @@ export async function* listEntries(
   let cursor: string | undefined
   do {
     const size = Math.min(left, pageSize ?? WIRE_LIMITS.pageEntriesMax)
-    const request = pageRequest({ ...rest, cursor, limit: size }, { allowsPartial: true })
+    const request = pageRequest(core.pages, { ...rest, cursor, limit: size }, { allowsPartial: true })
     const page: Page = await store.read(core, request, options)
     if (cursor === undefined) onRevision(page.revision)
     // `yield*` would create several promises for each entry.

@@ -1,4 +1,5 @@
 // Parses a page of a listing. The client asks for the binary format, and nodes that do not know it respond with JSON.
+import { isUtf8 } from 'node:buffer'
 import { BINARY_PAGE, decodePage, type BinaryPage, type PageEntry } from '../../api/codec/page-codec.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { isCount, isObject } from '../../lib/objects.ts'
@@ -27,8 +28,20 @@ export interface Page {
   readonly cursor: string | undefined
 }
 
-/** The `Accept` header of a request for a page. */
-export const PAGE_TYPES = `${BINARY_PAGE}, application/json;q=0.5`
+/** Chooses the format of one client's pages. A gateway may damage a media type that it does not know to be binary. */
+export class PageFormat {
+  /** The `Accept` header of the next attempt. */
+  accept = `${BINARY_PAGE}, application/json;q=0.5`
+
+  parse(response: TransportResponse, keysOnly: boolean): Page {
+    try {
+      return parsePage(response, keysOnly)
+    } catch (error) {
+      if (response.status === 200) this.accept = 'application/json'
+      throw error
+    }
+  }
+}
 
 export function parsePage(response: TransportResponse, keysOnly: boolean): Page {
   const type = header(response, 'content-type')?.split(';', 1)[0]!.trim().toLowerCase()
@@ -53,6 +66,9 @@ function parseBinaryPage(response: TransportResponse, keysOnly: boolean): Page {
 }
 
 function decoded(response: TransportResponse): BinaryPage<PageEntry> {
+  // Such a page can still decode, with wrong revisions, because a replacement character is valid within a varint.
+  if (isUtf8(response.body) && Buffer.from(response.body).includes('\ufffd'))
+    throw unexpected(response, 'the page seems to have been converted to text')
   try {
     return decodePage(response.body)
   } catch (error) {

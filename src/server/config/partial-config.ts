@@ -1,5 +1,6 @@
 // The configuration that an application passes to `startNode`: either the result of `loadConfig`, or a hand-written
 // object that may omit fields added after release 0.1.0.
+import type { Omittable } from '../../lib/omittable.ts'
 import { ConfigError } from './config-error.ts'
 import { passThroughFields, type LoadedConfig, type NodeConfig } from './node-config.ts'
 import { SETTING_NAMES, settingOf } from './settings.ts'
@@ -38,16 +39,6 @@ type AddedField = Exclude<RequiredField, OriginalField>
 
 /** A `NodeConfig` whose optional fields may also be undefined when they are read. @opaque */
 export type PartialNodeConfig = Pick<NodeConfig, OriginalField> & Partial<NodeConfig>
-
-/** A type that has no values, but that the compiler treats as containing `void`. See `Omittable`. */
-type NoValue = void & { readonly tag: 1 } & { readonly tag: 2 }
-
-/**
- * Makes properties optional in an object literal without adding `undefined` to their type when they are read. This
- * works because the compiler adds `undefined` to an optional property of a mapped type only if the property's type does
- * not already contain `void`.
- */
-type Omittable<T, Optional = Partial<T>> = { readonly [K in keyof Optional]: T[K & keyof T] | NoValue }
 
 // The type exported as `NodeConfig`. Applications written for 0.1.0 construct it without the newer fields, while those
 // written for 0.2.0 read these fields and expect them to be defined. Both may extend it, so it cannot be a union.

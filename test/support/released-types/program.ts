@@ -25,6 +25,8 @@ import {
 const OPEN_UNIONS = new Set(['ClientErrorCode', 'Duration'])
 /** Classes with private members that no entry point exports, so that a program cannot supply an instance. */
 const OPAQUE_CLASSES = new Set(['Prng'])
+/** Types with a member that became `Omittable`, because programs of an earlier release construct them without it. */
+const RELAXED_TYPES = new Set(['UpdatableRegistration'])
 
 const PRELUDE = `type Assignable<From extends To, To> = [From, To]
 type Members<T> = T extends unknown ? keyof T : never
@@ -140,7 +142,7 @@ function checksOf(
   const aliased = kind === 'type' ? / = (\w+)(<.*>)?;\n$/.exec(text)?.[1] : undefined
   const isConstructible = !isNominal(declaration) && !nominalNames.has(aliased ?? '')
   return {
-    use: [today, released],
+    use: [RELAXED_TYPES.has(name) ? `Required<${today}>` : today, released],
     members: [`Members<${released}>`, `Members<${today}>`],
     ...(isConstructible && { construct: [released, today] }),
     ...(kind === 'class' && !isTypeOnly && { instantiate }),

@@ -79,6 +79,29 @@ const numbered = client.mirror(1)`
   expect(await compile('program.mts', doubles)).toBe('')
 })
 
+test('programs that mix inferred and named types of registrations and mirrors compile', async () => {
+  const mixed = `
+import { Client, type Key, type Mirror, type MirrorChange, type MirrorUpdate } from 'quorate/client'
+import type { Registration, UpdatableRegistration } from 'quorate/client'
+declare const client: Client, named: Registration, close: () => Promise<void>, change: MirrorChange
+const plain = { ready: close(), isRegistered: true, close, [Symbol.asyncDispose]: close }
+const pushed = [client.keepRegistered('a', 'up')].push(named, plain)
+const updated: Promise<void> = client.keepRegistered<UpdatableRegistration>('a', 'up').update('down')
+const structural: { update(value: string): Promise<void> } = client.keepRegistered<Required<UpdatableRegistration>>('a', 'up')
+const double: Pick<Client, 'keepRegistered'> = { keepRegistered: () => plain }
+interface Extended extends UpdatableRegistration { extra: 1 }
+interface OwnUpdate extends Registration { update(value: number): void }
+class Subclass extends Client { override keepRegistered(key: Key): Registration { return super.keepRegistered(key, '') } }
+const sources = [client.mirror('a'), await client.settings('b', { limit: 1 })].map((one) => one.onChange(() => 1))
+const withEmitter = [client.mirror('a'), { onChange(_: (text: string) => void) {} }].map((one) => one.onChange(() => 1))
+const bound = client.mirror('a').onChange.bind(client.mirror('a'))(({ key }) => key)
+const annotated = client.mirror('a').onChange((update: MirrorUpdate) => update.isComplete satisfies boolean)
+const shaped = client.mirror('a').onChange((update: { isComplete: boolean }) => update)
+declare const either: Client | { mirror(prefix: string): Mirror }
+const ofUnion = either.mirror('a')`
+  expect(await compile('program.mts', mixed)).toBe('')
+})
+
 test.each([
   ['purge', 'PurgeResult', 'complete'],
   ['purge', 'PurgeResult', 'previousCopies?'],
