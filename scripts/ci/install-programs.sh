@@ -29,7 +29,7 @@ if [[ ! -e $1/bin/bun || ! -e $1/bin/deno ]]; then
   (cd "$1/bin" && ln -sf ../runtimes/node_modules/{@oven/bun-*/bin/bun,@deno/*/deno} .)
 fi
 
-debian=$(missing nginx=nginx haproxy=haproxy logrotate=logrotate systemd-analyze=systemd python3=python3)
+debian=$(missing nginx=nginx haproxy=haproxy logrotate=logrotate systemd-analyze=systemd python3=python3 zsh=zsh)
 if [[ -n $debian ]]; then
   apt=(env DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120)
   ((EUID == 0)) || apt=(sudo "${apt[@]}")

@@ -18,7 +18,7 @@ import { request } from 'undici'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import type { ClusterStatus } from '../../../src/api/json/status.ts'
 import { until } from '../real-cluster.ts'
-import { Terminals } from './terminal.ts'
+import { Terminals, type ShellName } from './terminal.ts'
 
 export const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 const LEFT_OUT = new Set(['.git', 'data', 'coverage'])
@@ -36,7 +36,8 @@ const TOOLS = {
 }
 
 export class Clone {
-  readonly folder = mkdtempSync(join(tmpdir(), 'quorate-docs-'))
+  /** Its name breaks commands that do not quote paths. */
+  readonly folder = mkdtempSync(join(tmpdir(), "quorate's docs-"))
   readonly basePort: number
   #cluster: Terminals | undefined
 
@@ -55,9 +56,9 @@ export class Clone {
     }
   }
 
-  openTerminals(): Terminals {
+  openTerminals(shell: ShellName = 'bash'): Terminals {
     const path = `${join(this.folder, '.tools')}${delimiter}${process.env['PATH'] ?? ''}`
-    return new Terminals(this.folder, {
+    return new Terminals(shell, this.folder, {
       ...process.env,
       NO_COLOR: '1',
       PATH: path,

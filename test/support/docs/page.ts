@@ -4,6 +4,9 @@
 //   <!-- keeps running -->       runs in its own terminal until the end of the page
 //   <!-- file: NAME -->          is saved under this name
 //   <!-- not run: REASON -->     only its command, flag and file names are checked
+//
+// A text block directly below a shell block is its result. Its lines must be printed in that order, and other lines may
+// come between them. The last command may fail if the result shows an error.
 import { readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import { anchorOf } from '../../../scripts/docs/markdown.ts'
@@ -18,6 +21,8 @@ export interface Block {
   readonly language: string
   /** The name of a file, or the reason for not running it. */
   readonly note: string
+  /** The lines of a shell block's result. */
+  readonly result?: readonly ExpectedOutput[]
 }
 
 /** Output that the page shows, with its line number. `…` matches any text. */
@@ -52,7 +57,8 @@ export function sectionOf(from: string, link: string): string {
 }
 
 export function blocksOf(page: string): readonly Block[] {
-  return [...page.matchAll(BLOCK)].map((match) => {
+  const blocks: Block[] = []
+  for (const match of page.matchAll(BLOCK)) {
     const [all, marker = '', language = '', text = ''] = match
     const line = page.slice(0, match.index + all.indexOf('```')).split('\n').length + 1
     const [, key = '', note = ''] = /^(keeps running|file|not run)(?:: (.+))?$/.exec(marker) ?? []
@@ -61,9 +67,17 @@ export function blocksOf(page: string): readonly Block[] {
       throw new Error(
         `line ${line}: a block of "${language}" with the marker "${marker}" is nothing that a test can run`,
       )
-    return { kind, text, line, language, note }
-  })
+    const isResult = kind === 'output' && blocks.at(-1)?.kind === 'command' && page.endsWith('```\n\n', match.index)
+    blocks.push(isResult ? { ...blocks.pop()!, result: linesOf(text, line) } : { kind, text, line, language, note })
+  }
+  return blocks
 }
+
+const linesOf = (text: string, first: number): readonly ExpectedOutput[] =>
+  text
+    .trimEnd()
+    .split('\n')
+    .map((row, at) => ({ text: row, line: first + at }))
 
 function kindOf(key: string, note: string, language: string): BlockKind | undefined {
   if (key === 'not run') return note === '' ? undefined : 'unrun'
@@ -72,15 +86,11 @@ function kindOf(key: string, note: string, language: string): BlockKind | undefi
   return KIND_OF_LANGUAGE[language]
 }
 
-/**
- * The expected output follows `# -> ` in shell blocks, and is the comment after `console.log(…)` in programs. In other
- * blocks, it is the whole text.
- */
+/** The expected output is the whole text of an output block, or the comments after `console.log(…)` in a program. */
 export function expectedOutputOf({ kind, text, line }: Block): readonly ExpectedOutput[] {
   if (kind === 'output') return [{ text, line }]
-  const pattern = kind === 'program' ? /^.*\bconsole\.log\(.*\) \/\/ (.+)$/ : /^.*# -> (.+)$/
   return text.split('\n').flatMap((row, at) => {
-    const response = pattern.exec(row)?.[1]
+    const response = /^.*\bconsole\.log\(.*\) \/\/ (.+)$/.exec(row)?.[1]
     return response === undefined ? [] : [{ text: response, line: line + at }]
   })
 }

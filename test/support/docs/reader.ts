@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT, type Clone } from './clone.ts'
 import { expectedOutputOf, blocksOf, findOutput, type ExpectedOutput, type Block } from './page.ts'
-import type { Terminals } from './terminal.ts'
+import type { ShellName, Terminals } from './terminal.ts'
 import { checkStatically } from './static-checks.ts'
 
 /** How long to wait for output on a busy machine, after a command has exited and from one that keeps running. */
@@ -27,9 +27,9 @@ export class Reader {
   /** The offset from which to search for the next expected output. */
   #offset = 0
 
-  constructor(clone: Clone) {
+  constructor(clone: Clone, shell?: ShellName) {
     this.#clone = clone
-    this.#terminals = clone.openTerminals()
+    this.#terminals = clone.openTerminals(shell)
   }
 
   /** Follows the page from its first line to its last. */
@@ -63,13 +63,12 @@ export class Reader {
   }
 
   async #run(block: Block): Promise<void> {
-    const answers = expectedOutputOf(block)
-    for (const line of await this.#terminals.run(block)) {
-      // A command may fail if the page shows the failure.
-      const response = answers.find((candidate) => candidate.line >= line)?.text ?? ''
-      if (!/"status":[45]|^error: /.test(response)) this.#report(line, 'the command fails')
-    }
-    await this.#expect(answers)
+    const { result = [] } = block
+    const showsError = result.some(({ text }) => /"status":[45]|^error: /.test(text))
+    const lastLine = block.line + block.text.trimEnd().split('\n').length - 1
+    for (const line of await this.#terminals.run(block))
+      if (!showsError || line !== lastLine) this.#report(line, 'the command fails')
+    await this.#expect(result)
   }
 
   /** Consecutive blocks form one program, until a block starts with imports. */

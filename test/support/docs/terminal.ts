@@ -1,4 +1,4 @@
-// The terminals of a manual page: one bash session that keeps variables and aliases, and one more for each long-running
+// The terminals of a manual page: one shell that keeps variables and aliases, and one more for each long-running
 // command.
 import { spawn, type ChildProcess } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -7,13 +7,16 @@ import type { Readable, Writable } from 'node:stream'
 import { until } from '../real-cluster.ts'
 import type { Block } from './page.ts'
 
+const SETUP = { bash: 'shopt -s expand_aliases; set -E', zsh: 'setopt aliases' }
+export type ShellName = keyof typeof SETUP
+
 /**
  * Reads script names from file descriptor 3 and runs each in the same shell. Writes the line of each failed command to
  * descriptor 4, and `done` after each script.
  */
 const SHELL = `
-shopt -s expand_aliases
-set -E -o pipefail
+exec 2>&1
+set -o pipefail
 trap 'echo "$LINENO" >&4' ERR
 while read -r -u 3 script; do source "$script" </dev/null; echo done >&4; done`
 
@@ -24,6 +27,7 @@ let scripts = 0
 
 /** The combined output of all terminals of a page. */
 export class Terminals {
+  readonly #shellName: ShellName
   readonly #folder: string
   readonly #env: NodeJS.ProcessEnv
   readonly #running: { readonly child: ChildProcess; readonly exited: Promise<unknown> }[] = []
@@ -31,10 +35,11 @@ export class Terminals {
   #reports = ''
   printed = ''
 
-  constructor(folder: string, env: NodeJS.ProcessEnv) {
+  constructor(shell: ShellName, folder: string, env: NodeJS.ProcessEnv) {
+    this.#shellName = shell
     this.#folder = folder
     this.#env = env
-    this.#shell = this.#start(['-c', SHELL])
+    this.#shell = this.#start(['-c', SETUP[shell] + SHELL])
     ;(this.#shell.stdio[4] as Readable).on('data', (text: Buffer) => (this.#reports += text.toString()))
   }
 
@@ -83,7 +88,7 @@ export class Terminals {
     return path
   }
 
-  #start(args: readonly string[], command = 'bash'): ChildProcess {
+  #start(args: readonly string[], command: string = this.#shellName): ChildProcess {
     const child = spawn(command, args, {
       cwd: this.#folder,
       env: this.#env,

@@ -1,5 +1,6 @@
 // Runs every code block of the README and docs/ in page order, and checks the output that the page shows.
 // test/support/docs/page.ts lists the markers for blocks that run differently.
+import { spawnSync } from 'node:child_process'
 import { globSync } from 'tinyglobby'
 import { expect, onTestFinished, test } from 'vitest'
 import { handWrittenPart } from '../../../scripts/docs/markdown.ts'
@@ -7,6 +8,7 @@ import { Clone } from '../../support/docs/clone.ts'
 import { blocksOf, readPage } from '../../support/docs/page.ts'
 import { Reader } from '../../support/docs/reader.ts'
 import { checkCommand } from '../../support/docs/static-checks.ts'
+import type { ShellName } from '../../support/docs/terminal.ts'
 import { claimBlock } from '../../support/real-cluster.ts'
 
 /** Marks a page that starts its own nodes. All other pages get the quick start cluster. */
@@ -24,8 +26,8 @@ async function openClone(withCluster: boolean, withStores = false): Promise<Clon
   }
 }
 
-async function problemsOf(page: string, clone: Clone): Promise<string> {
-  const reader = new Reader(clone)
+async function problemsOf(page: string, clone: Clone, shell?: ShellName): Promise<string> {
+  const reader = new Reader(clone, shell)
   try {
     await reader.follow(page)
   } finally {
@@ -42,6 +44,15 @@ test.each(PAGES)('%s runs as documented', async (path) => {
   const clone = await openClone(runsCode && !page.includes(OWN_NODES), page.includes('quorate store create'))
   onTestFinished(() => clone.close())
   expect(await problemsOf(page, clone)).toBe('')
+})
+
+const hasZsh = spawnSync('zsh', ['--version']).status === 0
+
+// Needs zsh, the default shell of macOS.
+test.skipIf(!hasZsh).each(['README.md', 'docs/guides/tutorial.md'])('%s also runs in zsh', async (path) => {
+  const clone = await openClone(false)
+  onTestFinished(() => clone.close())
+  expect(await problemsOf(readPage(path), clone, 'zsh')).toBe('')
 })
 
 test('commands in the text use existing names and flags', () => {
@@ -65,7 +76,7 @@ test('a block that does not behave as documented is reported for its page', asyn
   await reader.follow(
     [
       block('sh', 'echo one\nls /nowhere\necho two'),
-      block('sh', 'echo three    # -> four'),
+      block('sh', 'false\necho error: three; false') + block('text', 'error: three\nfour'),
       block('ts', 'const five: string = 5'),
       block('ts', "import 'quorate/client'\nconsole.log(6) // 7"),
       block('sh', 'quorate put a b --ttk 5s\nnpm run nothing', '<!-- not run: it is a trial -->'),
@@ -74,11 +85,12 @@ test('a block that does not behave as documented is reported for its page', asyn
   const [first, ...others] = reader.problems
   expect(first).toMatch(/^line 4: the command fails/)
   expect(others.map((problem) => problem.split('; printed')[0])).toEqual([
-    'line 10: "four" is not printed',
-    'line 15: the program fails',
-    'line 21: "7" is not printed',
-    'line 26: quorate put has no --ttk',
-    'line 26: package.json has no script nothing',
+    'line 10: the command fails',
+    'line 16: "four" is not printed',
+    'line 21: the program fails',
+    'line 27: "7" is not printed',
+    'line 32: quorate put has no --ttk',
+    'line 32: package.json has no script nothing',
   ])
   await expect(reader.follow(block('yaml', 'a: b'))).rejects.toThrow('nothing that a test can run')
 })
