@@ -391,7 +391,7 @@ const lostClusterRejection = ({ clusterVersionMax = 1 }: PeerHello, detail: stri
 
 function admissionRejection(code: PeerRejection, self: PeerHello, peer: PeerHello): HandshakeRejection {
   const reasons: Partial<Record<PeerRejection, string>> = {
-    incarnation: `${self.name} has registered a different incarnation of ${peer.name} than ${peer.incarnation}: that member has lost its data`,
+    incarnation: `${self.name} has registered a different incarnation of ${peer.name} than ${peer.incarnation}: either ${self.name} is left over from an earlier cluster, or ${peer.name} has lost its data`,
     'set-back':
       `${self.name} has already seen start ${peer.start?.number ?? 0} of ${peer.name}, or a later one, from another process: ` +
       'this process runs on an older copy of its data directory',

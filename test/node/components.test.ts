@@ -256,9 +256,9 @@ describe('the incarnation rule', () => {
 
   it('one rejection is enough', async () => {
     const transport = { control: (to: string) => Promise.resolve({ isRegistered: to !== 'n3' }) }
-    expect(await new IncarnationRegistration(new MemoryRegistry(), ['n2', 'n3', 'n4'], transport, silent).ask()).toBe(
-      'refused',
-    )
+    expect(
+      await new IncarnationRegistration(new MemoryRegistry(), ['n2', 'n3', 'n4'], transport, silent).ask(),
+    ).toEqual({ rejectedBy: 'n3' })
   })
 
   it('still holds for a sole initial member after others have joined', async () => {

@@ -217,7 +217,7 @@ describe('the registration of a restarted node', () => {
     cluster.replaceDisk(victim)
     await cluster.start(victim)
     await cluster.until(() => cluster.failures.has(victim))
-    expect(cluster.failures.get(victim)?.message).toContain('lost its data')
+    expect(cluster.failures.get(victim)?.message).toMatch(/^(n\d) .* left over .* stop \1, .* lost its data/)
     await cluster.stop(victim)
     await cluster.mustPut(cluster.leader!, 'k', 'after')
   })

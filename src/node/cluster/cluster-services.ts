@@ -196,11 +196,11 @@ export class ClusterServices {
 
   /** Waits for registration, then calls `activate` once. */
   async start(activate: () => void): Promise<void> {
-    const { driver } = this.#parts
+    const { driver, roster } = this.#parts
     try {
       while (!this.#isStopped) {
         const response = await this.#registration.ask()
-        if (response === 'refused') return driver.fail(lostData())
+        if (typeof response === 'object') return driver.fail(lostData(roster.nameOf(response.rejectedBy)))
         if (response === 'registered') {
           activate()
           if (this.#joining?.isDone === false) this.#joining.start()

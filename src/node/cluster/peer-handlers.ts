@@ -57,7 +57,7 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
     // operator may fix the cause.
     onRejected: (peer, rejection, detail) => {
       if (rejection === 'cluster-id') parts.onOtherCluster(peer)
-      if (rejection === 'incarnation') driver.fail(lostData())
+      if (rejection === 'incarnation') driver.fail(lostData(roster.nameOf(peer)))
       if (rejection === 'removed') parts.onRemoved()
       if (rejection === 'declared-lost') parts.onDeclaredLost(detail, peer)
       if (rejection === 'set-back') void starts.onOutdated(detail).then((error) => driver.fail(error))
@@ -140,11 +140,16 @@ function forwardHandler({ driver, proposer, rejection, isPurgedRetry }: PeerHand
 
 const notProposed = (code: string, detail: string): ForwardResponse => ({ kind: 'not-proposed', code, detail })
 
-/** The fatal error for a member whose data directory is not the one that its peers have registered. */
-export const lostData = (): Error =>
+/**
+ * The fatal error for a member whose data directory is not the one that `peer` has registered. Equal settings give
+ * equal ids, so a node of a deleted cluster is indistinguishable from the last survivor of a real loss.
+ */
+export const lostData = (peer: string): Error =>
   Object.assign(
     new Error(
-      'this member lost its data: other members have registered a different incarnation of its data directory, so its acknowledgements and ' +
+      `${peer} has registered a different data directory for this member. ${peer} may be left over from an earlier cluster ` +
+        `with the same settings: if so, stop ${peer}, and start this node again unchanged. ` +
+        'Otherwise, this member lost its data, so its acknowledgements and ' +
         'votes cannot be trusted. If the original directory still exists (moved, or on an unmounted disk), start the node ' +
         'from it, never from an older copy. If it is lost, replace this member: move this directory away, run ' +
         '"quorate member replace" with its name on any machine, and start the node with the command that it prints.',

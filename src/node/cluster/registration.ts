@@ -45,11 +45,11 @@ export class IncarnationRegistration {
    * Asks the members that have not registered this node yet. Resolves when all requests have completed or failed.
    * Repeat until `isDone`.
    */
-  async ask(): Promise<'registered' | 'waiting' | 'refused'> {
+  async ask(): Promise<'registered' | 'waiting' | { readonly rejectedBy: NodeId }> {
     if (this.#isDone) return 'registered'
     const open = this.#others.filter((id) => !this.#registeredBy.has(id) && !this.#asking.has(id))
     const responses = await Promise.all(open.map((id) => this.#askOne(id)))
-    if (responses.includes('refused')) return 'refused'
+    if (responses.includes('refused')) return { rejectedBy: open[responses.indexOf('refused')]! }
     if (this.#registeredBy.size < registrationsNeeded(this.#others.length)) return 'waiting'
     await this.#registry.markRegistered()
     this.#isDone = true
