@@ -31,7 +31,8 @@ export interface Clock extends Timers {
 
 // ------------------------------------------------------------------------------------------------------------- logging
 
-type LogFields = Readonly<Record<string, unknown>>
+/** Quorate's own code must not use the logger's field names, such as `level`. `npm run typecheck` enforces that. */
+export interface LogFields extends Readonly<Record<string, unknown>> {}
 
 /** Has the methods `debug`, `info`, `warn` and `error`. Like pino's, they take `(fields, message)`. @opaque */
 export interface Logger {

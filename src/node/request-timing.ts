@@ -3,7 +3,7 @@
 /**
  * A phase of a request. It starts where the previous phase ends. The phases of a write are `wait` (until the leader
  * accepts it), `log` (this node's disk), `quorum` (replication to a majority) and `apply`. The phases of a read are
- * `confirm` (obtaining a read index) and `apply` (catching up with that index).
+ * `confirm` (obtaining a read index), `apply` (catching up with that index) and, on a contended key, `wait`.
  */
 export interface RequestPhase {
   readonly name: 'wait' | 'log' | 'quorum' | 'apply' | 'confirm'

@@ -21,7 +21,12 @@ function read(conflicts, { timeoutMs = 5_000, at = node, key = 'k' } = {}) {
   const result = { outcome: undefined }
   const options = { consistency: 'linearizable', timeoutMs, conflicts }
   const context = cluster.node(at).nodeFor(undefined, {})
-  result.done = new Promise((resolve) => context.read(key, options, (outcome) => resolve((result.outcome = outcome))))
+  result.done = new Promise((resolve) =>
+    context.read(key, options, (outcome, timing) => {
+      Object.assign(result, { outcome, timing })
+      resolve(outcome)
+    }),
+  )
   return result
 }
 
@@ -49,6 +54,16 @@ it.each(['leader', 'follower'])('each commit serves the next read, on a %s', asy
     expect(served(reads)).toEqual(reads.map((_, other) => other <= at))
     expect(await cluster.must(node, increment(turn.outcome))).toMatchObject({ succeeded: true })
   }
+})
+
+it('the wait for a turn is a phase of the read', async () => {
+  await start()
+  const [holder, next] = await queue(1)
+  await cluster.advance(40)
+  await cluster.must(node, increment(holder.outcome))
+  const [, applied, waited] = next.timing.stages()
+  expect(waited.name).toBe('wait')
+  expect(waited.untilMs - applied.untilMs).toBeGreaterThanOrEqual(40)
 })
 
 it('a single conflict starts no queue', async () => {

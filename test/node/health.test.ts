@@ -374,7 +374,7 @@ it('the log names a hung disk once while the sync is pending, and reports its re
   await cluster.advance(15_000)
   expect(lines.splice(0)).toEqual([
     'the disk of this node is slow: a write to the log has been waiting for the disk for 2 s',
-    `replication to ${follower} is slow: it responds, but has stored no entry for 4 s, probably because of its disk`,
+    `replication to ${follower} is slow: it responds, but has stored no entry for 4 s, probably because of its disk, or a link that drops large packets`,
     'this node is stalled: a write to the log has been waiting for the disk for 8 s',
   ])
   end()

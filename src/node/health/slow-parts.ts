@@ -49,7 +49,8 @@ function slowPeer({ name: member, roundTripMs = 0, connectionProblem, replicatio
   }
   if (replicationWaitMs >= SLOW_REPLICATION_MS) {
     const wait = `it responds, but has stored no entry for ${Math.floor(replicationWaitMs / 1_000)} s`
-    const suspect = isLinkSlow ? 'the link or its disk' : 'its disk'
+    // Round trips are measured with small messages, so they say nothing about large packets.
+    const suspect = isLinkSlow ? 'the link or its disk' : 'its disk, or a link that drops large packets'
     parts.push({ part: 'replication', member, detail: `${wait}, probably because of ${suspect}` })
   }
   return parts

@@ -196,7 +196,7 @@ export class ContendedKeys {
   #dequeue({ key, queue }: ContendedKey, read: FirstRead, turn?: KeyTurn): void {
     queue.delete(read)
     this.#waitingCount--
-    this.#serve(key, read, turn)
+    this.#serve(key, { ...read, timing: withWait(read.timing, this.#clock.now()) }, turn)
   }
 
   #serve(key: KeyString, { options, arrivedAtMs, timing, done }: FirstRead, turn?: KeyTurn): void {
@@ -210,6 +210,13 @@ export class ContendedKeys {
     })
   }
 }
+
+/** Adds the time in the queue as a phase, so that it is not attributed to this node's CPU or disk. */
+const withWait = (timing: RequestTiming | undefined, untilMs: number): RequestTiming => ({
+  index: undefined,
+  isLeading: false,
+  stages: () => [...(timing?.stages() ?? []), { name: 'wait', untilMs }],
+})
 
 /** The revision that a command expects for each key. */
 function conditionsOf(command: Command): (readonly [KeyString, number])[] {

@@ -77,7 +77,7 @@ export class SpaceGuard {
       if (level === this.#level) return
       if ((level === 'enough') !== (this.#level === 'enough')) this.#sinceMs = this.#clock.now()
       this.#level = level
-      const report = { freeBytes, reserveBytes: this.#reserveBytes, level }
+      const report = { freeBytes, reserveBytes: this.#reserveBytes, space: level }
       if (level === 'enough') this.#log.info(report, 'free disk space is above the reserve again')
       else this.#log.warn(report, LEVEL_WARNINGS[level])
       this.#onChange(level)

@@ -16,7 +16,7 @@ type RequestRole = 'leader' | 'follower' | 'read'
 
 const CAUSES: Readonly<Record<RequestRole, Partial<Record<StageName, string>>>> = {
   leader: {
-    wait: 'for this leader to accept it (leadership was changing, or the process was busy)',
+    wait: 'for this leader to accept it (it was queued, leadership was changing, or the process was busy)',
     log: 'for the local disk to store it',
     quorum: 'for other members to store it (their disks, or the network)',
     apply: 'for earlier writes to be applied, or old values to be read',
@@ -29,9 +29,12 @@ const CAUSES: Readonly<Record<RequestRole, Partial<Record<StageName, string>>>> 
   read: {
     confirm: 'for the leader to confirm its leadership (a slow network, or a busy leader)',
     apply: 'for this node to catch up with the leader',
+    wait: 'for its turn among the transactions that contend for this key',
   },
 }
 const REST = 'for this node (the process was busy, or was reading from disk)'
+/** For requests without phases, such as listings, membership changes and reads that were never confirmed. */
+const UNMEASURED = 'for a cause that was not measured (a queue, another member, or this node)'
 
 export class RequestReporter implements RequestObserver, EntryObserver {
   readonly slowMs: number
@@ -73,7 +76,7 @@ export class RequestReporter implements RequestObserver, EntryObserver {
     const { startedAtMs, endedAtMs } = times
     const stages = durationsOf(times)
     const [longest, ms] = Object.entries(stages).reduce((a, b) => (b[1] > a[1] ? b : a)) as [StageName, number]
-    const cause = CAUSES[role][longest] ?? REST
+    const cause = times.stages.length === 0 ? UNMEASURED : (CAUSES[role][longest] ?? REST)
     if (!this.#isWithinRateLimit(cause)) return
     const totalMs = Math.round(endedAtMs - startedAtMs)
     this.#logger.warn({ ...fields, ms: totalMs, stages }, `${what} took ${totalMs} ms: waited ${ms} ms ${cause}`)

@@ -58,10 +58,12 @@ describe('a slow request', () => {
     [{ wait: 800 }, { isLeading: false, code: 'NO_LEADER' }, /^PUT \S+ \(NO_LEADER\) .* for a leader to accept it/],
     [{ confirm: 800 }, { isLeading: false, method: 'GET' }, /for the leader to confirm its leadership/],
     [{ confirm: 5, apply: 800 }, { isLeading: false }, /for this node to catch up with the leader/],
+    [{ confirm: 5, apply: 5, wait: 800 }, { isLeading: false }, /795 ms for its turn among the transactions/],
+    [{}, { isLeading: false, route: '/v1/kv' }, /841 ms for a cause that was not measured/],
     [
-      {},
-      { isLeading: false, route: '/v1/kv' },
-      /841 ms for this node \(the process was busy, or was reading from disk\)/,
+      { confirm: 1, apply: 1 },
+      { isLeading: false },
+      /840 ms for this node \(the process was busy, or was reading from disk\)/,
     ],
   ])('with the phase end times %j is attributed to the right cause', (stages, rest, message) => {
     const { lines, reports } = openReports()

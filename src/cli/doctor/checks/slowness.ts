@@ -52,7 +52,13 @@ function findingOf({ node, part, member, detail }: Symptom): Finding[] {
         ),
       ]
     case 'replication':
-      return [problem(`${member} does not keep up with ${node}`, detail, `check the disk and the log of ${member}`)]
+      return [
+        problem(
+          `${member} does not keep up with ${node}`,
+          detail,
+          `check the disk and the log of ${member}, and the MTU of the link`,
+        ),
+      ]
     case 'connection':
       return [
         problem(
