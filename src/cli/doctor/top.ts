@@ -63,9 +63,9 @@ export function countsOf({ samples }: NodeReport, atMs: number): Counts {
   const items = samples?.all('quorate_batch_items_total') ?? []
   for (const { labels, value } of samples?.all('quorate_http_requests_total') ?? []) {
     if (!labels['route']?.startsWith('/v1/')) continue
-    if (labels['method'] === 'GET' || labels['method'] === 'HEAD') counts.reads += value
+    const isRead = labels['method'] === 'GET' || labels['method'] === 'HEAD' || labels['access'] === 'read'
     // An older node does not count the items of batches, so each batch counts as one write.
-    else if (labels['route'] !== '/v1/batch' || items.length === 0) counts.writes += value
+    if (labels['route'] !== '/v1/batch' || items.length === 0) counts[isRead ? 'reads' : 'writes'] += value
     if (labels['code'] !== 'OK') counts.errors += value
   }
   for (const { labels, value } of items) counts[labels['access'] === 'read' ? 'reads' : 'writes'] += value

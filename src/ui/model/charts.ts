@@ -29,7 +29,7 @@ type Labels = Readonly<Record<string, string>>
 const isBatch = ({ route }: Labels): boolean => route === '/v1/batch'
 const isSafe = ({ method = '', access }: Labels): boolean => /^(?:GET|HEAD)$/.test(method) || access === 'read'
 const isRead = (labels: Labels): boolean =>
-  isSafe(labels) && /^\/(?:v1\/kv|v3\/|etcdserverpb\.KV)/.test(labels['route'] ?? '')
+  isSafe(labels) && /^\/(?:v1\/kv|v1\/txn|v3\/|etcdserverpb\.KV)/.test(labels['route'] ?? '')
 const isWrite = (labels: Labels): boolean => !isBatch(labels) && !isSafe(labels)
 
 /** Adapts a computation that needs the Prometheus metrics of both readings. */

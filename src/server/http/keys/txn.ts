@@ -2,6 +2,7 @@
 import type { TxnCommand } from '../../../api/commands.ts'
 import { checkClientCommand } from '../../../api/command-validation.ts'
 import { QuorateError } from '../../../api/errors.ts'
+import { isReadOnlyTxn } from '../../../api/operations/table.ts'
 import { expandedResultBytes } from '../../budget/sizes.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
 import { execute } from '../commands.ts'
@@ -34,6 +35,7 @@ export const txnEndpoint = endpoint({
   handle(call, command) {
     const { responder, reply } = call
     checkWhole(command)
+    if (isReadOnlyTxn(command)) call.request.record.markAsRead()
     execute(call, command, 'txn', (result, extra) => {
       const { succeeded, revision } = result
       const response = { succeeded, revision, results: txnResults(command, result) }

@@ -14,7 +14,7 @@ export interface RouteCounts {
   /** The path template from the OpenAPI description, which contains no keys, names or ids. */
   readonly route: string
   readonly method: string
-  /** True for the etcd calls that only read. Their method is POST, like that of writes. */
+  /** True for the batches, transactions and etcd calls that only read. Their method is POST, like that of writes. */
   readonly isRead: boolean
   /** The counters of such calls on this route. */
   reads: RouteCounts | undefined
