@@ -189,6 +189,10 @@ export class RaftNode {
     this.#core.isSpaceLow = isLow
   }
 
+  get isSpaceLow(): boolean {
+    return this.#core.isSpaceLow
+  }
+
   /** Reports whether a client on this node is waiting for an entry to be applied. */
   reportCommitAwaited(isAwaited: boolean): void {
     this.#core.isCommitAwaited = isAwaited

@@ -1,7 +1,7 @@
 // Runs in the process of a store's node: starts the node and executes the supervisor's requests. They arrive over IPC,
 // so they need no token.
 import type { Logger as PinoLogger } from 'pino'
-import type { ClusterStatus } from '../api/json/status.ts'
+import { lacksOnlySpace, type ClusterStatus } from '../api/json/status.ts'
 import type { StoreList } from '../api/json/stores.ts'
 import { unreachable } from '../lib/assert.ts'
 import type { NodeConfig } from '../server/config/index.ts'
@@ -93,12 +93,14 @@ export class ChildControl {
   async #report({ node, backupStatus }: StartedNode): Promise<ChildReport> {
     const { id, role, term, leader, revision, dbBytes } = node.status()
     const members = node.members()
+    const readiness = node.readiness()
     return {
       isMember: members.some((member) => member.id === id),
       isVoter: role !== 'learner',
       isListening: this.#isListening,
       hasLeader: leader !== null,
-      notReady: Object.values(node.readiness().checks).find((check) => check !== 'ok') ?? null,
+      notReady: Object.values(readiness.checks).find((check) => check !== 'ok') ?? null,
+      lacksOnlySpace: lacksOnlySpace(readiness),
       term,
       revision,
       dbBytes,

@@ -1,13 +1,16 @@
 // The check behind `/readyz?stores`. After a start, it fails until this machine's nodes of all stores have caught up,
 // so that a rolling restart does not stop the next machine too early. Once it has passed it never fails again, because
-// a store that fails later must not take `main` out of service.
+// a store that fails later must not take `main` out of service. It ignores free space, which is a separate check.
 import { QuorateError } from '../api/errors.ts'
+import { lacksOnlySpace, type HealthReport } from '../api/json/status.ts'
 import type { Logger } from '../node/ports.ts'
 import { ownRows } from '../server/catalog/catalog-changes.ts'
 import type { MainStore } from '../server/catalog/main-store.ts'
 import type { LocalStoreReport } from '../server/catalog/reports.ts'
 
 const PAUSE_MS = 500
+
+const servesReads = (readiness: HealthReport): boolean => readiness.ok || lacksOnlySpace(readiness)
 
 export class StartupCheck {
   /** `ok`, or what the machine is waiting for. */
@@ -31,7 +34,7 @@ export class StartupCheck {
     if (performance.now() >= this.#deadlineMs) {
       this.#logger.warn({}, `--store-wait has passed, so /readyz?stores no longer waits, although ${this.state}`)
       this.state = 'ok'
-    } else if (main?.node.readiness().ok === true) {
+    } else if (main !== undefined && servesReads(main.node.readiness())) {
       this.#nextAtMs = Infinity
       try {
         const behind = await this.#behind(main, report)
@@ -56,7 +59,11 @@ export class StartupCheck {
     ]
     const hasCaughtUp = (store: string): boolean =>
       local.some(
-        ({ id, child }) => id === store && child?.isVoter === true && child.isListening && child.notReady === null,
+        ({ id, child }) =>
+          id === store &&
+          child?.isVoter === true &&
+          child.isListening &&
+          (child.notReady === null || child.lacksOnlySpace === true),
       )
     return [...new Set(expected.filter(({ id }) => !hasCaughtUp(id)).map(({ name }) => name))]
   }

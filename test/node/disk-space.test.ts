@@ -139,6 +139,8 @@ describe('a cluster in which too many members are low on disk space', () => {
     await cluster.advance(3_000)
     const whose = `The disks of ${low.join(' and ')} have less`
     for (const name of allNames()) {
+      const { members } = await cluster.settled(cluster.node(name).cluster())
+      expect(members.filter(({ lowSpace }) => lowSpace).map((member) => member.name)).toEqual(low)
       const refused = await cluster.answer(cluster.put(name, 'more', 'v'))
       expect(refused).toMatchObject({ code: 'NO_SPACE', message: expect.stringContaining(whose) })
       expect(refused).toMatchObject({ message: expect.stringContaining('Deletes are still accepted') })

@@ -51,7 +51,7 @@ async function open(options = {}) {
       const [chunks, response] = [[], {}]
       const body = document && Buffer.from(JSON.stringify(document))
       server.serve(
-        { method, path: path.startsWith('/readyz') ? path : `/v1/stores${path}`, headers: {}, body },
+        { method, path: /^\/(?:readyz|health)/.test(path) ? path : `/v1/stores${path}`, headers: {}, body },
         {
           onHead: (status) => (response.status = status),
           onChunk: (bytes) => chunks.push(Buffer.from(bytes)) > 0,
@@ -214,12 +214,15 @@ test('a reservation whose holder has crashed expires', () => {
   expect([reserve('removal', 0), reserve('placement', 9), reserve('placement', 10)]).toEqual([true, false, true])
 })
 
-test('only /readyz?stores depends on the startup check', async () => {
+test('only probes with the parameter stores depend on the startup check', async () => {
   let state = 'orders is behind'
   const { ask } = await open({ startupCheck: () => state })
   await expect.poll(() => ask('GET', '/readyz')).toMatchObject({ status: 200 })
   expect(await ask('GET', '/readyz?stores')).toEqual({ status: 503, body: { ok: false, checks: { stores: state } } })
+  expect(await ask('GET', '/health?exclude=NOSPACE')).toMatchObject({ status: 200 })
+  expect(await ask('GET', '/health?exclude=NOSPACE&stores')).toMatchObject({ status: 503 })
   state = 'ok'
+  expect(await ask('GET', '/health?exclude=NOSPACE&stores')).toMatchObject({ status: 200 })
   expect(await ask('GET', '/readyz?stores&verbose')).toMatchObject({ status: 200, body: { checks: { stores: 'ok' } } })
 })
 

@@ -1,16 +1,11 @@
 // How the web UI describes the cluster, and which operator actions it offers.
 import { describe, expect, it } from 'vitest'
 import { finishUpgradeAction, actionsFor, cancelChangeAction } from '../../src/ui/model/cluster-actions.ts'
-import {
-  backupText,
-  changeText,
-  duration,
-  holderOf,
-  roleOf,
-  size,
-  stateOf,
-  summarize,
-} from '../../src/ui/model/format.ts'
+import { backupText, changeText, duration, holderOf, roleOf, size, stateOf } from '../../src/ui/model/format.ts'
+import { headlineOf } from '../../src/ui/model/headline.ts'
+
+const summarize = (cluster, { checks, stores, ...status } = {}) =>
+  headlineOf(cluster, { status: { name: 'n1', ...status }, checks, stores })
 
 const member = (name, more = {}) => ({
   name,
@@ -32,6 +27,26 @@ const cluster = (tolerance, members = ['n1', 'n2', 'n3'].map((name) => member(na
 })
 
 describe('the cluster summary', () => {
+  const low = { lowSpace: true }
+  const down = { reachable: false }
+  const store = (health) => ({ stores: [{ name: 'orders', health, problems: [] }] })
+  it.each([
+    ['bad', 'Out of disk space', [low], {}],
+    ['bad', 'Out of disk space', [{}, low], {}],
+    ['bad', 'Out of disk space', [down, low, low], store('unavailable')],
+    ['warning', 'n3 is low on disk space', [{}, {}, low, { ...low, kind: 'learner' }], {}],
+    ['bad', 'n1 is stalled', [{}, {}, down], { stall: 'apply is behind' }],
+    ['bad', 'The store orders is unavailable', [{}, {}, down], store('unavailable')],
+    ['warning', 'The store orders is degraded', [{}], store('degraded')],
+    ['warning', 'n1 is not ready', [{}], { checks: { leader: 'ok', http: 'shutting down' } }],
+    ['warning', 'n1 is slow', [{}], { slow: [{ part: 'disk', detail: '' }] }],
+    ['warning', 'n2 is behind', [{}, { lagEntries: 5_000 }], {}],
+    ['good', 'Both members are up', [{}, {}], { ...store('healthy'), slow: [{ part: 'link', member: 'n2' }] }],
+  ])('shows the worst condition: %s, %s', (health, text, facts, node) => {
+    const members = facts.map((more, at) => member(`n${at + 1}`, more))
+    expect(summarize(cluster(0, members), node)).toMatchObject({ health, text })
+  })
+
   it('names a stalled member', () => {
     const stalled = member('n3', { stalled: true })
     expect(summarize(cluster(0, [member('n1'), member('n2'), stalled]))).toEqual({

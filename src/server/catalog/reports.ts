@@ -20,6 +20,8 @@ export interface ChildReport {
   readonly hasLeader: boolean
   /** The first readiness check that fails, or null if the node is ready. */
   readonly notReady: string | null
+  /** True if a full disk is the only failed check. Older releases omit it. */
+  readonly lacksOnlySpace?: boolean
   readonly term: number
   readonly revision: number
   readonly dbBytes: number

@@ -1,11 +1,11 @@
 // Polls the health of the node and the cluster for the header, and tracks whether that information is current. Views
 // also read through this file, which falls back to stale reads when there is no quorum.
 import { messageOf } from '../../lib/errors.ts'
-import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
+import type { ClusterStatus, HealthReport, NodeStatus } from '../../api/json/status.ts'
 import { clock, now } from '../components/clock.ts'
 import { poll, Observable, useObservable } from '../components/store.ts'
 import { ageOf, CURRENT_MS, type ClockReading } from '../model/clock-reading.ts'
-import { json, parse, request, RequestError, type ApiRequestOptions } from './request.ts'
+import { BASE_URL, json, parse, request, RequestError, type ApiRequestOptions } from './request.ts'
 
 export interface PolledHealth {
   /** When the node last responded. */
@@ -15,9 +15,11 @@ export interface PolledHealth {
   /** The last known status. Undefined before the first response, or if the token lacks permission. */
   readonly status: NodeStatus | undefined
   readonly cluster: ClusterStatus | undefined
+  /** The node's readiness checks. Undefined if they are unavailable, as behind a proxy that does not forward them. */
+  readonly checks: HealthReport['checks'] | undefined
 }
 
-const UNKNOWN = { failure: undefined, status: undefined, cluster: undefined }
+const UNKNOWN = { failure: undefined, status: undefined, cluster: undefined, checks: undefined }
 
 export const health = new Observable<PolledHealth>({ at: now(), ...UNKNOWN })
 
@@ -34,14 +36,21 @@ export const unlessForbidden = <T>(reading: Promise<T>): Promise<T | undefined> 
     throw error
   })
 
+/** A node that is not ready responds with 503 but still sends its report. */
+const readChecks = (): Promise<PolledHealth['checks']> =>
+  fetch(`${BASE_URL}/readyz?verbose`, { signal: AbortSignal.timeout(TIMEOUT_MS) })
+    .then(async (response) => ((await response.json()) as HealthReport).checks)
+    .catch(() => undefined)
+
 export async function refreshHealth(signal?: AbortSignal): Promise<void> {
   const options = { signal, timeoutMs: TIMEOUT_MS }
   try {
-    const [status, cluster] = await Promise.all([
+    const [status, cluster, checks] = await Promise.all([
       unlessForbidden(json<NodeStatus>('/v1/status', options)),
       unlessForbidden(json<ClusterStatus>('/v1/cluster', options)),
+      readChecks(),
     ])
-    health.set({ at: now(), failure: undefined, status, cluster })
+    health.set({ at: now(), failure: undefined, status, cluster, checks })
     if (status?.leader !== null && cluster?.tolerance !== null && status?.stall === undefined) staleness.set(undefined)
   } catch (error) {
     if (signal?.aborted !== true) health.set({ ...health.value, failure: messageOf(error) })

@@ -1,5 +1,5 @@
 // Formats numbers, durations and cluster states for display.
-import type { BackupStatus, ClusterStatus, MemberStatus } from '../../api/json/status.ts'
+import type { BackupStatus, MemberStatus } from '../../api/json/status.ts'
 
 const grouped = new Intl.NumberFormat('en-US')
 
@@ -45,45 +45,6 @@ interface Summary {
   readonly text: string
 }
 
-const isVoter = ({ kind }: MemberStatus): boolean => kind === 'voter'
-
-/** Summarizes the cluster's health as a short headline and a sentence that explains the consequences. */
-export function summarize({
-  members,
-  tolerance,
-  difference,
-  change,
-}: ClusterStatus): Summary & { readonly meaning: string } {
-  if (difference !== null) return { health: 'bad', text: 'Members have diverged', meaning: difference }
-  if (tolerance === null)
-    return {
-      health: 'bad',
-      text: 'No leader',
-      meaning: 'Writes are unavailable until a majority of the voters are running and can reach each other.',
-    }
-  const unreachable = members.filter(({ reachable }) => reachable === false)
-  const meaning = describeTolerance(tolerance, members)
-  if (unreachable.length === 1) return { health: 'warning', text: `${unreachable[0]!.name} is unreachable`, meaning }
-  if (unreachable.length > 1)
-    return { health: 'warning', text: `${unreachable.length} of ${members.length} members are unreachable`, meaning }
-  const stalled = members.find((member) => member.stalled === true)
-  if (stalled !== undefined) return { health: 'warning', text: `${stalled.name} is stalled`, meaning }
-  if (change !== undefined) return { health: 'warning', text: 'Membership change in progress', meaning }
-  const all = ['The only member is', 'Both members are'][members.length - 1] ?? `All ${members.length} members are`
-  return { health: 'good', text: `${all} up`, meaning }
-}
-
-/** Describes how many more voter failures the cluster can tolerate. */
-function describeTolerance(tolerance: number, members: readonly MemberStatus[]): string {
-  if (members.length === 1)
-    return 'A single node has no redundancy. With three voters, the cluster tolerates one failure.'
-  const more = members.some((member) => isVoter(member) && (member.reachable === false || member.stalled === true))
-    ? 'more '
-    : ''
-  if (tolerance > 0) return `The cluster tolerates the failure of ${plural(tolerance, `${more}voter`)}.`
-  return `If ${more === '' ? 'a' : 'another'} voter fails, writes are unavailable until it recovers.`
-}
-
 /**
  * Formats a pending membership change as a sentence. The trailing CLI command is removed, because the UI shows a button
  * instead.
@@ -105,11 +66,12 @@ export function roleOf({ kind, role, standby, reachable }: MemberStatus): 'Leade
 
 /** Describes a member's replication state, or what it is waiting for. */
 export function stateOf(
-  { kind, role, reachable, stalled, lagEntries, standby, waitsFor }: MemberStatus,
+  { kind, role, reachable, stalled, lowSpace, lagEntries, standby, waitsFor }: MemberStatus,
   hasLeader: boolean,
 ): Summary {
   if (reachable === false) return { health: 'bad', text: 'Unreachable' }
   if (stalled === true) return { health: 'bad', text: 'Responds, but stores no entries' }
+  if (lowSpace === true) return { health: 'warning', text: 'Low on disk space' }
   if (!hasLeader) return { health: 'warning', text: reachable === null ? 'Status unknown' : 'Waiting for a leader' }
   if (role === 'leader') return { health: 'good', text: 'Leads the cluster' }
   if (kind === 'learner' && waitsFor !== null) return { health: standby === true ? 'good' : 'warning', text: waitsFor }

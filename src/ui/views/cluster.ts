@@ -1,7 +1,6 @@
 // The Cluster view: overall health, the state of each member, and operator actions.
-import { useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
-import type { ClusterStatus, HealthReport, MemberStatus, NodeStatus } from '../../api/json/status.ts'
+import type { ClusterStatus, MemberStatus, NodeStatus } from '../../api/json/status.ts'
 import { highlightProps } from '../components/highlight.ts'
 import { html } from '../components/html.ts'
 import { Command } from '../components/command.ts'
@@ -9,9 +8,10 @@ import { Menu } from '../components/menu.ts'
 import { confirmAction, notify } from '../components/notifications.ts'
 import { Page } from '../components/page.ts'
 import { route } from '../components/router.ts'
-import { usePolling, useObservable } from '../components/store.ts'
+import { useObservable } from '../components/store.ts'
 import { finishUpgradeAction, actionsFor, cancelChangeAction, type ClusterAction } from '../model/cluster-actions.ts'
-import { backupText, changeText, count, duration, size, roleOf, stateOf, summarize } from '../model/format.ts'
+import { backupText, changeText, count, duration, size, roleOf, stateOf } from '../model/format.ts'
+import { headlineOf } from '../model/headline.ts'
 import { backupScope } from '../model/stores.ts'
 import { refreshHealth, useHealth } from '../api-client/health.ts'
 import { BASE_URL, request, token } from '../api-client/request.ts'
@@ -61,7 +61,9 @@ const LastMembers = ({ cluster: { members } }: { cluster: ClusterStatus }) => ht
 `
 
 function Overview({ cluster, status }: { cluster: ClusterStatus; status: NodeStatus }) {
-  const { health: state, text, meaning } = summarize(cluster)
+  const { checks } = useHealth()
+  const stores = useObservable(storeList)?.stores
+  const { health: state, text, meaning } = headlineOf(cluster, { status, checks, stores })
   const { change } = cluster
   const isMain = useIsMain()
   const [upgrade, cancel] = isMain ? [finishUpgradeAction(cluster), cancelChangeAction(cluster)] : []
@@ -163,20 +165,7 @@ const AddMember = ({ cluster }: { cluster: ClusterStatus }) => html`
 `
 
 function ThisNode({ status }: { status: NodeStatus }) {
-  const [checks, setChecks] = useState<HealthReport['checks']>()
-  usePolling(
-    async (signal) => {
-      try {
-        // A node that is not ready responds with 503 but still sends the health report.
-        const response = await fetch(`${BASE_URL}/readyz?verbose`, { signal })
-        setChecks(((await response.json()) as HealthReport).checks)
-      } catch {
-        setChecks(undefined)
-      }
-    },
-    3_000,
-    [],
-  )
+  const { checks } = useHealth()
   const failed = Object.entries(checks ?? {}).filter(([, state]) => state !== 'ok')
   return html`
     <article class="card">

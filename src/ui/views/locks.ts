@@ -10,6 +10,7 @@ import { route } from '../components/router.ts'
 import { usePolling, useObservable } from '../components/store.ts'
 import { encodeKey, keyOfDocument, labelOf, type UiKey } from '../model/key-names.ts'
 import { count, duration, holderOf, plural } from '../model/format.ts'
+import { readSelf } from '../api-client/account.ts'
 import { readJson, useHealth } from '../api-client/health.ts'
 import { write } from '../api-client/request.ts'
 import { TimeLeft } from './key-metadata.ts'
@@ -40,6 +41,8 @@ interface Found {
   readonly locks: readonly HeldLock[]
   readonly leases: readonly Lease[]
   readonly isMore: boolean
+  /** The node omits the locks and leases that this account may not see. */
+  readonly isFiltered: boolean
 }
 
 /** Maximum number of rows in each table. */
@@ -55,7 +58,9 @@ export function Locks() {
           signal,
         })
         const page = await readJson<{ leases: Lease[]; more: boolean }>(`/v1/leases?limit=${SHOWN}`, { signal })
-        setFound({ locks, leases: page.leases, isMore: more || page.more })
+        const { mode, roles } = await readSelf(signal)
+        const isFiltered = mode === 'enforce' && !roles.includes('admin')
+        setFound({ locks, leases: page.leases, isMore: more || page.more, isFiltered })
         setFailure('')
       } catch (error) {
         if (!signal.aborted) setFailure(messageOf(error))
@@ -68,7 +73,7 @@ export function Locks() {
   // If the node is unreachable, the banner already reports it.
   const isReachable = useHealth().failure === undefined
   if (found === undefined) return html`<${Page} label="Locks"><p class="empty">${failure || 'Loading …'}</p><//>`
-  const { locks, leases, isMore } = found
+  const { locks, leases, isMore, isFiltered } = found
   // Hide leases without keys, because every lock holder and waiter has one.
   const ofKeys = leases.filter(({ keyCount }) => keyCount > 0)
   return html`
@@ -76,11 +81,13 @@ export function Locks() {
       ${failure !== '' && isReachable && html`<p class="strip warning">${failure}</p>`}
       <${Table}
         title="Locks and elections"
+        caveat=${isFiltered ? 'Without the admin permission, you see only the names that you may lock.' : undefined}
         columns=${['Name', 'Holder', 'Queue', 'Expiry', '']}
         rows=${locks.map((lock) => html`<${LockRow} key=${lock.holder.token} lock=${lock} isWanted=${prefix !== '' && keyOfDocument(lock.name, lock.name64) === prefix} />`)}
       />
       <${Table}
         title="Leases with keys"
+        caveat=${isFiltered ? 'Without the admin permission, you cannot see the leases of other accounts.' : undefined}
         columns=${['Lease', 'Keys', 'TTL', 'Expiry', '']}
         rows=${ofKeys.map((lease) => html`<${LeaseRow} key=${lease.id} lease=${lease} />`)}
       />
@@ -91,15 +98,18 @@ export function Locks() {
 
 interface TableProps {
   readonly title: string
+  /** Explains why rows may be missing. */
+  readonly caveat: string | undefined
   readonly columns: readonly string[]
   readonly rows: readonly ComponentChild[]
 }
 
-const Table = ({ title, columns, rows }: TableProps) => html`
+const Table = ({ title, caveat, columns, rows }: TableProps) => html`
   <h1 class="heading">${title} <span class="hint">${count(rows.length)}</span></h1>
+  ${caveat !== undefined && html`<p class="hint">${caveat}</p>`}
   ${
     rows.length === 0
-      ? html`<p class="hint">None.</p>`
+      ? caveat === undefined && html`<p class="hint">None.</p>`
       : html`<table>
           <thead>
             <tr>

@@ -4,8 +4,10 @@ import { clock } from '../components/clock.ts'
 import { html } from '../components/html.ts'
 import { useObservable } from '../components/store.ts'
 import { ageOf } from '../model/clock-reading.ts'
-import { duration, summarize, type HealthLevel } from '../model/format.ts'
+import { duration, type HealthLevel } from '../model/format.ts'
+import { headlineOf } from '../model/headline.ts'
 import { staleness, useHealth } from '../api-client/health.ts'
+import { storeList } from '../api-client/stores.ts'
 
 /** Wraps the active view, and dims it while the node is unreachable. */
 export const Main = ({ children }: { children?: ComponentChildren }) =>
@@ -13,18 +15,17 @@ export const Main = ({ children }: { children?: ComponentChildren }) =>
 
 /** A short summary of the cluster's health that links to the Cluster view. */
 export function ClusterBadge() {
-  const { isCurrent, failure, ageMs, status, cluster } = useHealth()
+  const { isCurrent, failure, ageMs, status, cluster, checks } = useHealth()
+  const stores = useObservable(storeList)?.stores
   if (failure !== undefined) return html`<${BadgeLink} health="bad" text=${`No response for ${duration(ageMs)}`} />`
   // There is no current data yet, because the page has just loaded or the tab was suspended.
   if (!isCurrent || status === undefined) return html`<span class="state"></span>`
-  if (status.stall !== undefined)
-    return html`<${BadgeLink} health="bad" text=${`${status.name} is stalled`} title=${status.stall} />`
   if (cluster === undefined)
     return html`<${BadgeLink}
       health=${status.leader === null ? 'bad' : 'good'}
       text=${status.leader === null ? 'No leader' : `Leader: ${status.leader.name}`}
     />`
-  const { health, text, meaning } = summarize(cluster)
+  const { health, text, meaning } = headlineOf(cluster, { status, checks, stores })
   return html`<${BadgeLink} health=${health} text=${text} title=${`${meaning} Connected to ${status.name}.`} />`
 }
 

@@ -1,6 +1,6 @@
 // Routes that describe the node and its cluster: status, members, metrics, health checks and version.
 import { QuorateError } from '../../../api/errors.ts'
-import type { HealthReport } from '../../../api/json/status.ts'
+import { lacksOnlySpace, type HealthReport } from '../../../api/json/status.ts'
 import { memberUrl } from '../../../api/member-url.ts'
 import { localUrl } from '../connections/local-url.ts'
 import type { EndpointCall, MetricsText } from '../context.ts'
@@ -97,7 +97,7 @@ export const statusEndpoints = [
     path: '/health',
     operationId: 'getEtcdHealth',
     summary:
-      'etcd-compatible health check; serializable=true does not require a leader, and exclude=NOSPACE ignores a full disk',
+      'etcd-compatible health check; serializable=true does not require a leader, exclude=NOSPACE ignores a full disk, and stores is as for /readyz',
     permission: 'none',
     isLenient: true,
     responses: healthResponses('EtcdHealthAnswer'),
@@ -121,18 +121,20 @@ export const statusEndpoints = [
 ]
 
 /**
- * As in etcd, `serializable=true` does not require a leader, `exclude=NOSPACE` ignores a full disk, and other
- * parameters are ignored.
+ * As in etcd, `serializable=true` does not require a leader, `exclude=NOSPACE` ignores a full disk, and unknown
+ * parameters are ignored. A probe with `stores` therefore also passes on releases that do not know it.
  */
-function sendEtcdHealth({ responder, request, reply }: EndpointCall): void {
+function sendEtcdHealth({ context, responder, request, reply }: EndpointCall): void {
   const query = new URLSearchParams(queryOf(request.target))
-  const { ok, checks } = responder.node.readiness()
+  const report = responder.node.readiness()
+  const { ok, checks } = report
   const failed = Object.keys(checks).filter((name) => checks[name] !== 'ok')
-  const excluded = query.getAll('exclude').includes('NOSPACE') ? ['disk'] : []
+  const ignoresSpace = query.getAll('exclude').includes('NOSPACE')
   const isServing = isTrue(query.get('serializable'))
-    ? responder.node.liveness().ok && (!failed.includes('disk') || excluded.includes('disk'))
-    : ok || (failed.length > 0 && failed.every((name) => excluded.includes(name)))
-  const isHealthy = isServing && !responder.isLeaving
+    ? responder.node.liveness().ok && (!failed.includes('disk') || ignoresSpace)
+    : ok || (ignoresSpace && lacksOnlySpace(report))
+  const stores = query.get('stores') === '' || isTrue(query.get('stores')) ? context.services.stores : undefined
+  const isHealthy = isServing && !responder.isLeaving && (stores?.startupCheck() ?? 'ok') === 'ok'
   const reason = !isHealthy && failed.includes('progress') ? { reason: checks['progress'] } : {}
   responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy), ...reason })
 }
