@@ -35,3 +35,9 @@ export const PARTIAL_PAGE_HEADER = 'Quorate-Partial-Page'
  * wrote it, and had a conflict. The node may delay the read until it is this transaction's turn.
  */
 export const CONFLICTS_HEADER = 'Quorate-Conflicts'
+
+/**
+ * Asks for all reads of a batch at one revision: the given one, or `latest`. A node that supports this sets the header
+ * in its response.
+ */
+export const SNAPSHOT_HEADER = 'Quorate-Snapshot'

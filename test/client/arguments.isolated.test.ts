@@ -184,6 +184,7 @@ const SUBJECTS = {
       put: [KEY, VALUE, OPTIONS],
       putJson: [KEY, JSON_VALUE, OPTIONS],
       delete: [KEY],
+      add: [arg('count', 'text'), AMOUNT],
     },
   ],
   counter: [(client) => client.counter('k'), { add: [AMOUNT, OPTIONS], value: [OPTIONS] }],

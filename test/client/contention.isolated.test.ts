@@ -5,23 +5,32 @@ import { testCluster } from '../../src/testing/index.ts'
 import { ModelCluster } from './model-cluster.ts'
 import { scriptedWorld } from './scripted-world.ts'
 
-test.each([1, 3])('a hundred concurrent increments need few attempts, with %i nodes', async (nodes) => {
-  const cluster = await testCluster({ nodes, realTime: false, seed: 1 })
-  onTestFinished(() => cluster.close())
-  const client = cluster.client()
-  await client.put('n', '0')
-  let attempts = 0
-  const increment = async (tx) => {
-    attempts++
-    const entry = await tx.get('n')
-    await tx.get('other')
-    tx.put('n', String(Number(entry.text()) + 1))
-  }
-  const all = Promise.all(Array.from({ length: 100 }, () => client.transaction(increment)))
-  await Promise.all([all, cluster.advance('5s')])
-  expect((await client.get('n')).text()).toBe('100')
-  expect(attempts).toBeLessThanOrEqual(320)
-})
+const READS = {
+  'in sequence': async (tx) => [await tx.get('n'), await tx.get('other')],
+  together: (tx) => Promise.all([tx.get('n'), tx.get('other')]),
+}
+
+test.each([1, 3].flatMap((nodes) => Object.keys(READS).map((reads) => [nodes, reads])))(
+  'a hundred concurrent increments need few attempts, with %i nodes and reads %s',
+  async (nodes, reads) => {
+    const cluster = await testCluster({ nodes, realTime: false, seed: 1 })
+    onTestFinished(() => cluster.close())
+    const client = cluster.client()
+    await client.put('n', '0')
+    let attempts = 0
+    const increment = async (tx) => {
+      attempts++
+      const [entry, other] = await READS[reads](tx)
+      expect(other?.text() ?? '0').toBe(entry.text())
+      tx.put('other', String(Number(entry.text()) + 1))
+      tx.put('n', String(Number(entry.text()) + 1))
+    }
+    const all = Promise.all(Array.from({ length: 100 }, () => client.transaction(increment)))
+    await Promise.all([all, cluster.advance('5s')])
+    expect((await client.get('n')).text()).toBe('100')
+    expect(attempts).toBeLessThanOrEqual(320)
+  },
+)
 
 test.each([
   [10_000, undefined, ['0', undefined]],

@@ -53,30 +53,37 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
     this.#batcher = batcher
   }
 
-  found({ revision, stalenessMs, entry, ttlMs }: BatchReadResponse): void {
-    if (!this.isSettled) this.#onRevision?.(revision)
-    if (entry === undefined) return this.resolve(undefined)
-    const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
-    const facts = {
-      key: this.#key,
-      // Copy small values, so that they do not keep the whole response in memory.
-      value: value.length < COPIED_BYTES_MAX ? Buffer.from(value) : asBuffer(value),
-      contentType: contentType === '' ? OCTET_STREAM : contentType,
-      revision: modRevision,
-      createRevision,
-      version,
-      lease: lease === '' ? undefined : lease,
-      ttlMs,
-      modifiedAt: origin && new Date(origin.atMs),
-      modifiedBy: origin?.client === '' ? undefined : origin?.client,
-      note: origin?.note === '' ? undefined : origin?.note,
-    }
-    this.resolve(new GetResult(facts, { storeRevision: revision, stalenessMs }))
+  found(response: BatchReadResponse): void {
+    if (!this.isSettled) this.#onRevision?.(response.revision)
+    this.resolve(resultOfRead(this.#key, response))
   }
 
   protected leave(): void {
     this.#batcher?.settled(this)
   }
+}
+
+export function resultOfRead(
+  key: Key,
+  { revision, stalenessMs, entry, ttlMs }: BatchReadResponse,
+): GetResult | undefined {
+  if (entry === undefined) return undefined
+  const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
+  const facts = {
+    key,
+    // Copy small values, so that they do not keep the whole response in memory.
+    value: value.length < COPIED_BYTES_MAX ? Buffer.from(value) : asBuffer(value),
+    contentType: contentType === '' ? OCTET_STREAM : contentType,
+    revision: modRevision,
+    createRevision,
+    version,
+    lease: lease === '' ? undefined : lease,
+    ttlMs,
+    modifiedAt: origin && new Date(origin.atMs),
+    modifiedBy: origin?.client === '' ? undefined : origin?.client,
+    note: origin?.note === '' ? undefined : origin?.note,
+  }
+  return new GetResult(facts, { storeRevision: revision, stalenessMs })
 }
 
 /** Smaller values are copied. Larger values are views into the response buffer, whose size is bounded. */

@@ -1,31 +1,28 @@
 // Optimistic transactions. Each attempt reads at one store revision and buffers its writes. The commit is a single
 // atomic command that succeeds only if every key read is unchanged; otherwise the function is called again.
-import type { Compare, DeleteCommand, PutCommand, TxnOperation } from '../../api/commands.ts'
+import type { AddCommand, Compare, DeleteCommand, PutCommand, TxnOperation } from '../../api/commands.ts'
 import { CONFLICTS_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import { requiredNumber } from '../connection/responses.ts'
 import { argumentError, ClientError } from '../errors/client-error.ts'
-import { deleteCommand, fenceOf, putCommand } from '../options/commands.ts'
+import { addCommand, deleteCommand, fenceOf, putCommand } from '../options/commands.ts'
 import { TRANSACTION_FRAME } from '../options/bypass-check.ts'
 import { checkedJsonText } from '../options/json-text.ts'
 import { reportMisuse } from '../errors/misuse.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 import type { ClientCore } from '../core.ts'
 import { Entry, OCTET_STREAM } from '../entries/entry.ts'
-import { keyString, type Key } from '../entries/keys.ts'
+import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { leaseIdOf, checkFunction, checkOptions, ALLOWED } from '../options/option-checks.ts'
-import { getRequest } from '../connection/requests.ts'
 import type { CallOptions, FenceOption, Lifetime, NotedOptions } from '../options/options.ts'
 import { writeAsIssued } from '../keys/issuing-store.ts'
 import { checkJsonOptions, jsonOf } from '../keys/json-values.ts'
 import type { SchemaOutput, StandardSchema } from '../options/schema.ts'
 import { pause } from '../connection/pause.ts'
 import { backoffMs } from '../connection/timing.ts'
-import { CursorStore } from '../connection/store-tracking.ts'
 import { hasCode } from '../connection/supervisor.ts'
-import type { TransportResponse } from '../connection/transport.ts'
+import { SnapshotReader } from './snapshot-reader.ts'
 
 export interface TransactionOptions extends NotedOptions {
   /**
@@ -41,14 +38,6 @@ export interface TransactionOptions extends NotedOptions {
 
 const ATTEMPTS_DEFAULT = 16
 const CONFLICTS = CONFLICTS_HEADER.toLowerCase()
-
-interface Reading {
-  readonly entry: Entry | undefined
-  /** Store revision of the read. */
-  readonly revision: number
-}
-
-const requiredRevision = (response: TransportResponse): number => requiredNumber(response, 'quorate-revision')
 
 /** Commits a transaction at most once. It is not a method, so that applications do not see it. */
 let finish: (transaction: Transaction) => Promise<boolean>
@@ -68,8 +57,7 @@ export class Transaction {
   readonly #read = new Map<KeyString, { readonly revision: number; readonly entry: Entry | undefined }>()
   readonly #writes = new Map<KeyString, { readonly operation: TxnOperation; readonly entry: Entry | undefined }>()
   readonly #leases: Lifetime['lease'][] = []
-  readonly #store = new CursorStore()
-  #first: Promise<Reading> | undefined
+  readonly #reader: SnapshotReader
   /** The key that is read first, and the number of consecutive attempts that have failed to update it. */
   #contention: { readonly key: KeyString; readonly conflicts: number } | undefined
   #pendingReads = 0
@@ -93,17 +81,20 @@ export class Transaction {
   constructor(core: ClientCore, { timeoutMs, signal, fence, note }: TransactionOptions) {
     this.#core = core
     this.#options = { timeoutMs, signal }
+    this.#reader = new SnapshotReader(core, this.#options, (key) => this.#turnHeaders(keyString(key)))
     this.#commitOptions = { fence, note }
     core.checks.bypass.attemptStarted()
   }
 
   /**
    * Reads a key at the store revision of the transaction's first read. Resolves with undefined if the key does not
-   * exist. For a key written in this transaction, returns the buffered value with a `revision` of 0.
+   * exist. For a key written in this transaction, returns the buffered value with a `revision` of 0. Reads that
+   * start together, as in `Promise.all`, share one request.
    */
   async get(key: Key): Promise<Entry | undefined> {
     const name = keyString(key)
     const written = this.#writes.get(name)
+    if (written?.operation.op === 'add') throw readAfterAdd(key)
     if (written !== undefined) return written.entry
     const known = this.#read.get(name)
     if (known !== undefined) return known.entry
@@ -116,11 +107,7 @@ export class Transaction {
   }
 
   async #readFromStore(key: Key, name: KeyString): Promise<Entry | undefined> {
-    // The first read fixes the store revision for all later reads.
-    const first = this.#first
-    const reading = this.#fetch(key, first === undefined ? undefined : (await first).revision)
-    this.#first ??= reading
-    const { entry } = await reading
+    const { entry } = await this.#reader.read(key)
     if (this.#isRunning && !this.#read.has(name)) this.#core.checks.bypass.readInTransaction(name)
     this.#read.set(name, { revision: entry?.revision ?? 0, entry })
     return entry
@@ -137,16 +124,6 @@ export class Transaction {
   async getJson(key: Key, options: { readonly schema?: StandardSchema } = {}): Promise<unknown> {
     checkJsonOptions(options, ALLOWED.schema)
     return jsonOf(await this.get(key), options.schema)
-  }
-
-  #fetch(key: Key, revision: number | undefined): Promise<Reading> {
-    const request = getRequest(key, { revision })
-    const parse = (response: TransportResponse, attempt: number): Reading => ({
-      entry: request.parse(response, attempt),
-      revision: requiredRevision(response),
-    })
-    const headers = revision === undefined ? this.#turnHeaders(keyString(key)) : request.headers
-    return this.#store.read(this.#core, { ...request, headers, parse }, this.#options)
   }
 
   /** Lets the node delay the first read until it is this transaction's turn. */
@@ -185,10 +162,28 @@ export class Transaction {
     this.#write(deleteCommand(key, {}), undefined)
   }
 
-  #write(operation: PutCommand | DeleteCommand, entry: Entry | undefined): void {
+  /**
+   * Adds to a counter when the transaction commits. The key is not read, so other changes to it cause no conflict. A
+   * missing key counts as 0. If the value is not an integer or would overflow, the transaction rejects with
+   * NOT_A_NUMBER and writes nothing.
+   *
+   * Several additions to one key are summed, and a later `put` or `delete` replaces them. A `get` of the key after
+   * `add`, or an `add` after `put` or `delete`, fails with BAD_REQUEST.
+   */
+  add(key: Key, by: bigint | number = 1): void {
+    if (arguments[2] !== undefined)
+      throw argumentError('BAD_PARAMETER', 'tx.add takes a key and a number, but no options')
+    const operation = addCommand(key, by)
+    const earlier = this.#writes.get(operation.key)?.operation
+    if (earlier !== undefined && earlier.op !== 'add') throw addAfterWrite(key)
+    this.#write(earlier === undefined ? operation : addCommand(key, earlier.by + operation.by), undefined)
+  }
+
+  #write(operation: AddCommand | PutCommand | DeleteCommand, entry: Entry | undefined): void {
     if (this.#committed !== undefined) reportMisuse(this.#core.checks, 'LATE_WRITE')
     this.#core.checks.written(operation.key)
-    if (!this.#read.has(operation.key)) this.#core.checks.bypass.writtenInTransaction(operation.key)
+    if (operation.op !== 'add' && !this.#read.has(operation.key))
+      this.#core.checks.bypass.writtenInTransaction(operation.key)
     this.#writes.set(operation.key, { operation, entry })
   }
 
@@ -223,7 +218,7 @@ export class Transaction {
         'transaction',
         options,
         this.#leases,
-        this.#store.identity,
+        this.#reader.store.identity,
       )
       if (result.kind !== 'txn') throw unexpectedResultError('transaction', result)
       return result.succeeded
@@ -234,6 +229,18 @@ export class Transaction {
     }
   }
 }
+
+const readAfterAdd = (key: Key): ClientError =>
+  argumentError(
+    'BAD_REQUEST',
+    `tx.get cannot read ${JSON.stringify(keyText(key))} after tx.add, because the sum is unknown until the commit; read the key first`,
+  )
+
+const addAfterWrite = (key: Key): ClientError =>
+  argumentError(
+    'BAD_REQUEST',
+    `tx.add cannot add to ${JSON.stringify(keyText(key))} after tx.put or tx.delete of that key; put the sum instead`,
+  )
 
 const isThenable = <T>(value: Promise<T> | T): value is Promise<T> =>
   typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function'

@@ -89,6 +89,13 @@ export class ValueAccess {
     this.#reserved((found) => this.#node.readAtRevision(key, at, this.#queued(options), found), readBytes, waitMs, done)
   }
 
+  /** Like `readAtRevision`, but the result is undefined if it does not fit immediately. */
+  tryReadAtRevision(key: KeyString, at: number, options: Options, done: Done<facade.NodeReadResult | undefined>): void {
+    this.#node.readAtRevision(key, at, this.#queued(options), (outcome) => {
+      done(outcome instanceof QuorateError || this.#tryReserve(readBytes(outcome)) ? outcome : undefined)
+    })
+  }
+
   list(request: facade.ListRequest, options: Options, done: Done<facade.NodeListResult>): void {
     const waitMs = this.#waitFor(options)
     this.#reserved((found) => this.#node.list(request, this.#queued(options), found), pageBytes, waitMs, done)

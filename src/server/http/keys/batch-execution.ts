@@ -5,6 +5,7 @@ import type { BatchRead } from '../../../api/codec/batch-reads.ts'
 import type { CommandResult } from '../../../api/command-results.ts'
 import type { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
 import type { ValueAccess } from '../../budget/values.ts'
 import { readBytes } from '../../budget/sizes.ts'
 import type { RequestTiming, NodeFacade, NodeWithValues, NodeReadResult } from '../../../node/facade.ts'
@@ -57,6 +58,56 @@ export function executeBatch(
     if (item.op === 'read') readItem(item, at)
     else writer.write(item, timeoutMs, (outcome, timing) => batch.wasWritten(at, outcome, timing))
   }
+}
+
+export interface SnapshotReads {
+  readonly keys: readonly KeyString[]
+  /** Undefined for the latest revision. */
+  readonly revision: number | undefined
+  /** Applies to the first key, and only at the latest revision. */
+  readonly conflicts: number | undefined
+}
+
+/** Each read at a revision pins the state, and a node has a limited number of pins. */
+const SNAPSHOT_READS_MAX = 8
+
+/**
+ * Reads keys at one revision. The first read asks the quorum, and may wait for its turn or for memory. The others
+ * follow from the state that it has confirmed, until one of them fails or does not fit. The rest are omitted.
+ */
+export function executeSnapshot(
+  { node, values }: Omit<BatchTarget, 'writer'>,
+  { keys, revision: requested, conflicts }: SnapshotReads,
+  timeoutMs: number,
+  done: BatchCallback,
+): void {
+  const batch = new PendingBatch(node, keys.length, done)
+  const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
+  let next = 1
+  const readNext = (revision: number, timing: RequestTiming | undefined): void => {
+    if (next === keys.length) return
+    const at = next++
+    const confirmed = { ...options, consistency: 'stale', minRevision: revision } as const
+    values.tryReadAtRevision(keys[at]!, revision, confirmed, (outcome) => {
+      if (outcome !== undefined && !isQuorateError(outcome)) {
+        if (batch.hasRoomFor(outcome)) {
+          batch.wasRead(at, { entry: outcome.entry, revision, stalenessMs: undefined }, timing)
+          return readNext(revision, timing)
+        }
+        values.memory.release(readBytes(outcome))
+      }
+      batch.leaveOut(at)
+      while (next < keys.length) batch.leaveOut(next++)
+    })
+  }
+  const onFirst = (outcome: NodeReadResult | QuorateError, timing?: RequestTiming): void => {
+    if (isQuorateError(outcome)) return keys.forEach((_, at) => batch.wasRead(at, outcome, timing))
+    const revision = requested ?? outcome.revision
+    batch.wasRead(0, { ...outcome, revision }, timing)
+    for (let count = 0; count < SNAPSHOT_READS_MAX; count++) readNext(revision, timing)
+  }
+  if (requested === undefined) values.read(keys[0]!, { ...options, conflicts }, onFirst)
+  else values.readAtRevision(keys[0]!, requested, options, onFirst)
 }
 
 class PendingBatch {

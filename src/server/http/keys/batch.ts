@@ -12,7 +12,13 @@ import {
 import { ORIGINS_HEADER } from '../../../api/codec/batch-reads.ts'
 import type { ClientCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
-import { LEASE_KEYS_HEADER, RENEWAL_DELAY_HEADER, RENEWAL_DELAY_MS_MAX } from '../../../api/headers.ts'
+import {
+  CONFLICTS_HEADER,
+  LEASE_KEYS_HEADER,
+  RENEWAL_DELAY_HEADER,
+  RENEWAL_DELAY_MS_MAX,
+  SNAPSHOT_HEADER,
+} from '../../../api/headers.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { returnsEntries, valuesReadBy } from '../../../api/operations/table.ts'
 import { isLimitName, type LimitName } from '../../../api/overload.ts'
@@ -23,8 +29,8 @@ import type { HttpContext } from '../context.ts'
 import { renewalDelayMs } from '../connections/renewal-gate.ts'
 import { endpoint } from '../endpoint.ts'
 import * as param from '../parsing/parameters.ts'
-import { timeoutMs } from '../parsing/query.ts'
-import { executeBatch, type BatchCallback } from './batch-execution.ts'
+import { integerHeader, timeoutMs } from '../parsing/query.ts'
+import { executeBatch, executeSnapshot, type BatchCallback, type SnapshotReads } from './batch-execution.ts'
 import { afterFormattedBody } from '../commands.ts'
 import { rejectEncoding, wrongMediaType } from '../parsing/body.ts'
 import type { Responder } from '../responses/responder.ts'
@@ -43,8 +49,13 @@ export const batchEndpoint = endpoint({
     [RENEWAL_DELAY_HEADER]: param.integerHeader(
       `For a batch of keep-alives: the milliseconds for which the node may hold it, up to ${RENEWAL_DELAY_MS_MAX}`,
     ),
+    [SNAPSHOT_HEADER]: param.header('For a batch of linearizable reads: the revision at which all are read, or latest'),
+    [CONFLICTS_HEADER]: param.integerHeader(
+      `With ${SNAPSHOT_HEADER}: latest, the batch takes its turn like a GET of its first key`,
+    ),
   },
   responseHeaders: {
+    [SNAPSHOT_HEADER]: 'true if the request had this header',
     [LEASE_KEYS_HEADER]: `With ${RENEWAL_DELAY_HEADER}, one digit per keep-alive: 1 if its lease has keys, otherwise 0`,
   },
   body: { kind: 'raw', type: BATCH_MEDIA_TYPE, description: 'Commands and reads', isRequired: true },
@@ -54,8 +65,10 @@ export const batchEndpoint = endpoint({
     const timeout = timeoutMs(query)
     const delayMs = renewalDelayMs(request.headers, timeout)
     afterFormattedBody(call, HTTP_LIMITS.batchBytesMax, checkBatchType, (body) => {
-      if (delayMs === undefined) execute(responder, reply, decode(body), timeout, noHeaders)
-      else renew(context, reply, decode(body), timeout, delayMs)
+      const items = decode(body)
+      const snapshot = snapshotOf(request.headers, items)
+      if (delayMs !== undefined) renew(context, reply, items, timeout, delayMs)
+      else execute(responder, reply, items, timeout, snapshot === undefined ? noHeaders : snapshotHeaders, snapshot)
     })
   },
 })
@@ -71,6 +84,22 @@ type HeadersOf = (results: readonly BatchItemResponse[]) => FlatHeaders
 
 const NO_HEADERS: FlatHeaders = []
 const noHeaders: HeadersOf = () => NO_HEADERS
+const snapshotHeaders: HeadersOf = () => [SNAPSHOT_HEADER, 'true']
+
+const SNAPSHOT = SNAPSHOT_HEADER.toLowerCase()
+
+function snapshotOf(headers: RequestHeaders, items: readonly BatchItem[]): SnapshotReads | undefined {
+  if (headers[SNAPSHOT] === undefined) return undefined
+  const keys = items.map((item) => {
+    if (item.op === 'read' && item.consistency === 'linearizable' && item.minRevision === undefined) return item.key
+    throw new QuorateError(
+      'BAD_REQUEST',
+      `A batch with ${SNAPSHOT_HEADER} may contain only linearizable reads without a minimum revision.`,
+    )
+  })
+  const revision = headers[SNAPSHOT] === 'latest' ? undefined : integerHeader(headers, SNAPSHOT_HEADER)
+  return { keys, revision, conflicts: integerHeader(headers, CONFLICTS_HEADER) }
+}
 
 /** Executes a batch of keep-alives within `delayMs`, and reports which of the leases have keys. */
 function renew(
@@ -103,6 +132,7 @@ function execute(
   items: readonly BatchItem[],
   timeout: number,
   headersOf: HeadersOf,
+  snapshot?: SnapshotReads,
 ): void {
   const { request } = reply
   const values = responder.valuesFor(reply, responder.memory.of(reply))
@@ -120,6 +150,7 @@ function execute(
       failure === undefined || request.headers.accept === BATCH_WITH_LIMITS ? results : results.map(withoutLimit)
     responder.guarded(request, reply, () => sendResults(responder, request, reply, sent, revision, headersOf(results)))
   }
+  if (snapshot !== undefined) return executeSnapshot({ node: responder.node, values }, snapshot, timeout, done)
   values.prepareWrites(
     items.filter(mayReturnLargeResult),
     timeout,

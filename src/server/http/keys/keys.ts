@@ -22,7 +22,16 @@ import { resolvePointInTime } from '../history/point-in-time.ts'
 import { proposeKeepingLease } from './keep-lease.ts'
 import { waitForChange } from './long-poll.ts'
 import { dedupOf } from '../parsing/idempotency.ts'
-import { fenceOf, flag, integer, timeoutMs, timeToLive, waitMs, type QueryParameters } from '../parsing/query.ts'
+import {
+  fenceOf,
+  flag,
+  integer,
+  integerHeader,
+  timeoutMs,
+  timeToLive,
+  waitMs,
+  type QueryParameters,
+} from '../parsing/query.ts'
 import { DEFAULT_READ, readOptions } from '../parsing/read-options.ts'
 import { changeMetadataOf } from '../parsing/change-metadata.ts'
 import { KEY_ROUTE } from '../parsing/target.ts'
@@ -273,11 +282,9 @@ function write(
 // ------------------------------------------------------------------------------------------------------------ requests
 
 function withConflicts(options: NodeReadOptions, headers: RequestHeaders): NodeReadOptions {
-  const text = headers[CONFLICTS]
-  if (text === undefined) return options
-  if (typeof text !== 'string' || !/^\d{1,15}$/.test(text))
-    throw new QuorateError('BAD_REQUEST', `The header ${CONFLICTS_HEADER} must be a whole number.`)
-  return { ...options, conflicts: Number(text) }
+  return headers[CONFLICTS] === undefined
+    ? options
+    : { ...options, conflicts: integerHeader(headers, CONFLICTS_HEADER) }
 }
 
 const NO_REST: WriteRest = {}

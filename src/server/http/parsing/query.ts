@@ -64,6 +64,15 @@ export function integer(parameters: QueryParameters, name: string): number | und
   return Number(text)
 }
 
+/** Parses a header whose value is a non-negative integer. */
+export function integerHeader(headers: Readonly<Record<string, unknown>>, name: string): number | undefined {
+  const text = headers[name.toLowerCase()]
+  if (text === undefined) return undefined
+  if (typeof text !== 'string' || !/^\d{1,15}$/.test(text))
+    throw new QuorateError('BAD_REQUEST', `The header ${name} must be a whole number.`)
+  return Number(text)
+}
+
 /** Parses a duration and returns milliseconds. A bare integer means seconds. */
 export function duration(parameters: QueryParameters, name: string): number | undefined {
   const text = parameters.get(name)
