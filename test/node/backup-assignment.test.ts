@@ -92,7 +92,7 @@ it('the log is released when another member has the assignment', async () => {
 it('a copy that fails to start frees its slot', async () => {
   const cluster = await MemoryCluster.started(1)
   const node = cluster.node('n1')
-  const copies = new StateCopies({ confirm: (_, done) => done(new QuorateError('TIMEOUT')) }, undefined)
+  const copies = new StateCopies({ confirm: (_, done) => done(new QuorateError('TIMEOUT', 'no quorum')) }, undefined)
   for (let attempt = 0; attempt < 5; attempt++)
     await expect(copies.make(1, () => 0)).rejects.toMatchObject({ code: 'TIMEOUT' })
   for (let attempt = 0; attempt < 5; attempt++) await (await cluster.settled(node.copyState(1_000))).close()

@@ -190,7 +190,12 @@ describe('a lock on a cluster', () => {
       }
       await cluster.until(() => queueOf() === 1)
       const seen: (string | undefined)[] = []
-      const observer = cluster.node(behind).unrestricted.observe('lock', name, (holder) => seen.push(holder?.owner))
+      const observer = cluster.node(behind).unrestricted.observe(
+        'lock',
+        name,
+        (holder) => seen.push(holder?.owner),
+        (error) => seen.push(error.code),
+      )
       await cluster.advance(10)
       cluster.isolate(behind)
       await cluster.until(() => others.includes(cluster.node(others[0]!).nodeInfo().leaderName ?? ''))

@@ -56,9 +56,14 @@ describe('a follower applies a commit immediately', () => {
     const place = { lease: '000000000000000a', ttlMs: 60_000, waitMs: 0, owner: 'me', value: Buffer.from('hello') }
     const won = (await cluster.must(leader, { op: 'lock', ...election, ...place })) as { token: number }
     const said: string[] = []
-    cluster.node(follower).unrestricted.observe(election.kind, election.name, (holder) => {
-      said.push(Buffer.from(holder?.value ?? []).toString())
-    })
+    cluster.node(follower).unrestricted.observe(
+      election.kind,
+      election.name,
+      (holder) => {
+        said.push(Buffer.from(holder?.value ?? []).toString())
+      },
+      (error) => said.push(error.code),
+    )
     await cluster.until(() => said.at(-1) === 'hello')
     let round = 0
     const longestMs = await longest(async () => {

@@ -391,7 +391,7 @@ it.each(seedsOr(5))('after random faults, every ready node serves, and all recov
   const prng = new Prng(`health ${seed}`)
   await start(3, { seed, isNew: true })
   const kinds = Object.keys(FAULTS)
-  const ends = names().flatMap((name) => (prng.chance(0.5) ? [FAULTS[prng.pick(kinds)](name)] : []))
+  const ends = names().flatMap((name) => (prng.chance(1, 2) ? [FAULTS[prng.pick(kinds)](name)] : []))
   for (let at = 0; at < 3 * STALL_MS; at += 1_000) {
     for (const name of names()) cluster.put(name, `k${at}`, 'x')
     await cluster.advance(1_000)

@@ -66,7 +66,7 @@ it('reports slow entries with writes from other members, and drops its proposals
   entryReports.onApplied(1, batchOf('a', 'b', 'b'), measures.applied(1))
   entryReports.onApplied(2, batchOf('a'), measures.applied(2))
   entryReports.onApplied(3, batchOf('b'), measures.applied(3))
-  measures.onRoleChange({ role: 'follower', term: 2, leaderId: 'b' })
+  measures.onRoleChange({ role: 'follower', term: 2, leaderId: 'b' }, 0)
   entryReports.onApplied(4, batchOf('b'), measures.applied(4))
   expect(reports).toMatchObject([{ index: 1, members: ['name of b'], startedAtMs: 100, endedAtMs: 900 }])
   expect(measures.leaderChanges).toBe(1)

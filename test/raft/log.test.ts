@@ -23,9 +23,11 @@ function live(log: RaftLog, count: number, memoryBytesMax: number): WeakRef<obje
   return references
 }
 
+const NO_MEMBERS = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+
 describe('the log in memory', () => {
   it('immediately releases the data of applied entries above its limit, even a few', async () => {
-    const log = new RaftLog({ term: 0, index: 0 }, [], 0)
+    const log = new RaftLog({ term: 0, index: 0 }, [], 0, NO_MEMBERS)
     const bytesMax = KEPT * entryBytes({ term: 1, index: 1, kind: 'normal', data: Buffer.alloc(DATA_BYTES) })
     const references = live(log, 100, bytesMax)
     expect(await countHeld(references)).toBe(KEPT)
@@ -36,7 +38,7 @@ describe('the log in memory', () => {
   })
 
   it('keeps its entries intact when unused slots are removed', async () => {
-    const log = new RaftLog({ term: 0, index: 0 }, [], 0)
+    const log = new RaftLog({ term: 0, index: 0 }, [], 0, NO_MEMBERS)
     const bytesMax = KEPT * (DATA_BYTES + 64)
     const references: WeakRef<object>[] = []
     for (let round = 0; round < 30; round++) references.push(...live(log, 100, bytesMax))

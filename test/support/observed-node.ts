@@ -226,10 +226,10 @@ class NodeObserver {
     }
   }
 
-  observe(kind: LockKind, name: string, onHolder: Parameters<facade.NodeFacade['observe']>[2]): { cancel(): void } {
+  observe(kind: LockKind, name: string, onHolder, onFailure): { cancel(): void } {
     const observation = { kind, name, isCancelled: false }
     this.observations.push(observation)
-    const handle = this.real.unrestricted.observe(kind, name, onHolder)
+    const handle = this.real.unrestricted.observe(kind, name, onHolder, onFailure)
     return {
       cancel: () => {
         observation.isCancelled = true

@@ -44,7 +44,13 @@ describe('the work queue', () => {
 
   test.for([
     ['throws', failing],
-    ['throws a retryable error', () => Promise.reject(new ClientError('TIMEOUT', 'a call of the job timed out'))],
+    [
+      'throws a retryable error',
+      () =>
+        Promise.reject(
+          new ClientError('TIMEOUT', 'a call of the job timed out', { outcome: 'unknown', retryable: true }),
+        ),
+    ],
     ['returns no result', async () => undefined],
   ])('reports a job that %s, keeps it, and runs the others', async ([, bad]) => {
     const error = vi.fn()

@@ -277,8 +277,8 @@ it('random writes keep the order of their connection, and leave nothing behind',
     const command = txn(remove(`${nth} ${clients.indexOf(author)}`), prng.pick(operations))
     submit(command, author, prng.pick([50, 2_000, 60_000]))
     fixture.backlogIndex = fixture.appliedIndex + fixture.sent.length
-    if (prng.chance(0.03)) fixture.advance(prng.pick([50, 1_500]))
-    if (prng.chance(0.05)) await check()
+    if (prng.chance(3, 100)) fixture.advance(prng.pick([50, 1_500]))
+    if (prng.chance(5, 100)) await check()
   }
   while ((await check()) > 0 || fixture.writes.outstandingCount > 0) fixture.advance(50)
   fixture.advance(50)

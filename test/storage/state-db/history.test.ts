@@ -261,9 +261,6 @@ it('removes a small portion of a long history after a minute, and a large one im
     limits: { tableBytesMax: 2, partitions: PARTITION_LIMITS },
     stored: { historyProgress: 0, sweptBelow: 0 },
     meta: () => INITIAL_META,
-    pin: () => {
-      throw new Error('there is nothing to sweep')
-    },
     views: new OpenViews(() => {}),
     changesMade: () => 0,
     persistedRevision: () => 1_000_000,
