@@ -1,7 +1,7 @@
 // esbuild settings shared by the bundles that run in Node.js. All build scripts run in the repository root.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { dirname, join, relative, resolve, sep } from 'node:path'
+import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, transform } from 'esbuild'
 import { fieldComments } from './field-comments.mjs'
@@ -38,7 +38,7 @@ const externalPackages = {
   setup(bundler) {
     const client = resolve('src/client') + sep
     bundler.onResolve({ filter: /^[^./]/ }, ({ path, importer, kind, namespace }) => {
-      if (kind === 'entry-point' || namespace === 'undici-subset') return undefined
+      if (kind === 'entry-point' || isAbsolute(path) || namespace === 'undici-subset') return undefined
       // Some modules, such as node:sqlite, are unknown to the Node.js version that runs the build.
       if (isBuiltin(path) || path.startsWith('node:'))
         return kind === 'require-call' ? { path, namespace: 'builtin' } : { external: true }

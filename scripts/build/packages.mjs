@@ -2,7 +2,7 @@
 // `quorate-client` is assembled in a temporary directory from the same sources. It has no dependencies.
 //
 //   npm run pack:all [-- DIRECTORY]
-import { execFileSync } from 'node:child_process'
+import { execSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { tmpdir } from 'node:os'
@@ -100,7 +100,9 @@ function declarationOf(path) {
 }
 
 function pack(directory) {
-  const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', destination]
-  const [{ filename }] = Object.values(JSON.parse(execFileSync('npm', args, { cwd: directory, encoding: 'utf8' })))
+  // On Windows, only a shell can run npm. The path is in the environment, where it needs no quoting.
+  const env = { ...process.env, npm_config_pack_destination: destination }
+  const output = execSync('npm pack --ignore-scripts --json', { cwd: directory, env, encoding: 'utf8' })
+  const [{ filename }] = Object.values(JSON.parse(output))
   return join(destination, filename)
 }

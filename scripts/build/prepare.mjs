@@ -40,7 +40,7 @@ if (isAfterInstall && !existsSync(COMPILER)) {
 }
 
 if (!isAfterInstall && modified(INSTALL_STAMP) < newest(['package-lock.json', 'package.json']))
-  run('Installing packages', 'npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'])
+  run('Installing packages', 'npm ci --no-audit --no-fund --loglevel=error')
 
 const sources = readdirSync('src', { recursive: true }).map((path) => join('src', path))
 if (process.argv.includes('--force') || modified(BUILD_STAMP) < newest([...sources, ...BUILD_INPUTS])) {
@@ -68,9 +68,13 @@ function newest(paths) {
   return Math.max(...paths.map(modified))
 }
 
+/** Without `args`, a shell runs the command. On Windows, npm is a batch file, which only a shell can run. */
 function run(step, command, args) {
   process.stderr.write(`${step} ...\n`)
-  const { status, error } = spawnSync(command, args, { stdio: ['ignore', 'inherit', 'inherit'] })
+  const { status, error } = spawnSync(command, args ?? [], {
+    shell: args === undefined,
+    stdio: ['ignore', 'inherit', 'inherit'],
+  })
   if (error) fail(`${step} failed: ${error.message}`)
   if (status !== 0) fail(`${step} failed (exit code ${status}); see above.`)
 }
