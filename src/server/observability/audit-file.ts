@@ -27,7 +27,8 @@ export class AuditFile implements AuditSink {
     this.#logger = logger
     this.#bytesMax = bytesMax
     this.#rotateAtBytes = bytesMax
-    const found = statSync(path, { throwIfNoEntry: false })
+    // The path may be a pipe, which needs `bigint` for the same reason as in `statDescriptor`.
+    const found = statSync(path, { bigint: true, throwIfNoEntry: false })
     this.#file = found?.isFile() === false || STREAMS.test(path) ? undefined : new FollowingSink(path)
     this.#queue = new LineQueue(this.#file ?? openLogSink(path), {
       bytesMax: WAITING_BYTES_MAX,
@@ -39,7 +40,7 @@ export class AuditFile implements AuditSink {
         ),
       onEmpty: () => this.#rotate(),
     })
-    if (found?.isFile() === true && endsMidLine(path, found.size)) this.#queue.write('\n')
+    if (found?.isFile() === true && endsMidLine(path, Number(found.size))) this.#queue.write('\n')
   }
 
   write(record: Readonly<Record<string, unknown>>): void {

@@ -1,17 +1,19 @@
 // Validates the client certificate of a TLS connection. `socket.authorized` is not sufficient: Node.js sets it for
 // every resumed TLS 1.3 session that has no certificate, and a resumed session keeps the result of the first handshake
 // even if the certificate has since expired.
-import type { X509Certificate } from 'node:crypto'
-import type { TLSSocket } from 'node:tls'
+import { X509Certificate } from 'node:crypto'
+import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
 import { UNTRUSTED_HINTS } from '../../../tls/verification.ts'
 
 const CERTIFICATE_REQUIRED = 'This node requires a client certificate from a trusted CA (--tls-client-ca)'
 
-/** Returns the client's certificate and the CAs that it sent. Node.js 20 reveals those CAs only to the first caller. */
+/** Returns the client's certificate and its CAs. `getPeerX509Certificate` would leak the CAs on Node.js 20 and 22. */
 export function certificatesSentOn(socket: TLSSocket): X509Certificate[] {
-  const sent: X509Certificate[] = []
-  for (let next = socket.getPeerX509Certificate(); next !== undefined; next = next.issuerCertificate) sent.push(next)
-  return sent
+  const chain = new Set<Buffer>()
+  let next: Partial<DetailedPeerCertificate> | null | undefined = socket.getPeerCertificate(true)
+  // A root certificate is its own issuer.
+  for (; next?.raw !== undefined && !chain.has(next.raw); next = next.issuerCertificate) chain.add(next.raw)
+  return Array.from(chain, (raw) => new X509Certificate(raw))
 }
 
 /** Returns an error message, or undefined if the certificate is currently valid. */

@@ -196,7 +196,7 @@ export class TlsAcceptor {
   rejectionOf(socket: HttpConnection): QuorateError | undefined {
     if (this.isUnrestricted(socket)) return undefined
     if (!isEncrypted(socket)) return httpsRequired()
-    const certificate = (socket as TLSSocket).getPeerX509Certificate()
+    const [certificate] = certificatesSentOn(socket as TLSSocket)
     const rejection = certificateProblem(socket as TLSSocket, certificate)
     // A resumed session would repeat this result after the certificate has become valid or has been renewed.
     if (certificate !== undefined) this.#tls.setTicketKeys(randomBytes(TICKET_KEY_BYTES))
