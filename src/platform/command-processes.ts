@@ -4,6 +4,8 @@
 // separate group would be in the background, unable to read input or receive Ctrl-C. The command therefore stays in the
 // group of `quorate`, and its processes are found in the process table.
 import { closeSync, constants, openSync } from 'node:fs'
+import { isatty } from 'node:tty'
+import { IS_WINDOWS } from './os.ts'
 import { hasInEnvironment, listProcesses, treeOf } from './process-table.ts'
 
 export interface CommandProcesses {
@@ -17,6 +19,7 @@ export interface CommandProcesses {
 
 /** Whether this process has a controlling terminal, even if its standard streams are redirected. */
 export function hasTerminal(): boolean {
+  if (IS_WINDOWS) return isatty(0)
   try {
     closeSync(openSync('/dev/tty', constants.O_RDONLY | constants.O_NOCTTY))
     return true
@@ -57,7 +60,7 @@ export function processTree(root: number, marker: string): CommandProcesses {
   }
 }
 
-function trySignal(target: number, signal: NodeJS.Signals | 0): boolean {
+export function trySignal(target: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(target, signal)
   } catch {

@@ -12,6 +12,9 @@ import { reopenNonBlocking, statDescriptor } from './descriptors.ts'
 /** Built from preload-main.ts. */
 const PRELOAD = 'dist/bundle/preload.js'
 
+/** If a node has no console, as under `quorate dev`, Windows would open a window for each child. */
+const NO_WINDOW = { windowsHide: true }
+
 export interface ChildOptions extends Pick<ForkOptions, 'serialization'> {
   readonly execArgv: readonly string[]
   /**
@@ -29,6 +32,7 @@ export function forkChild(program: string, args: readonly string[], options: Chi
   try {
     const child = fork(program, args, {
       ...rest,
+      ...NO_WINDOW,
       execArgv: [...execArgv, preload],
       stdio: ['ignore', ...outputs, 'ipc'],
     })

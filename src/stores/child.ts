@@ -3,6 +3,7 @@ import type { ChildProcess } from 'node:child_process'
 import type { Logger } from '../node/ports.ts'
 import { forkChild } from '../platform/fork-child.ts'
 import { writeLogLine } from '../server/observability/logger.ts'
+import { requestShutdown } from '../platform/node-processes.ts'
 import { PendingCalls, type CallRequest, type CallResponse } from './calls.ts'
 import type { ChildRequest, ChildSetup, MachineProcesses } from './child-control.ts'
 import type { ChildReport } from '../server/catalog/reports.ts'
@@ -97,7 +98,10 @@ export class Child {
 
   /** Sends only one signal, because a second one would make the node exit without flushing its state. */
   async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
-    if (!this.isStopping) this.#process.kill(signal)
+    if (!this.isStopping) {
+      if (signal === 'SIGTERM') requestShutdown(this.#process)
+      else this.#process.kill(signal)
+    }
     this.isStopping = true
     const timer = setTimeout(() => this.#process.kill('SIGKILL'), KILL_AFTER_MS)
     await this.exited

@@ -6,7 +6,7 @@ import { delimiter, join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { candidates } from '../../src/cli/completion/candidates.ts'
 import { SCRIPTS } from '../../src/cli/completion/scripts.ts'
-import { shellQuote } from '../../src/cli/shared/shell-quote.ts'
+import { shellQuote } from '../../src/platform/shell.ts'
 import { buildProgram } from '../../src/cli/main.ts'
 import { commandLine } from './process-harness.ts'
 

@@ -51,7 +51,7 @@ describe('the banner', () => {
   n1  https://127.0.0.1:7700
 
 Try:
-  curl --cacert data/tls/ca.pem -X PUT --data-binary 'hello' https://127.0.0.1:7700/v1/kv/greeting
+  curl --cacert data/tls/ca.pem -X PUT --data-binary hello https://127.0.0.1:7700/v1/kv/greeting
   curl --cacert data/tls/ca.pem https://127.0.0.1:7700/v1/kv/greeting
   quorate status --ca data/tls/ca.pem --endpoints https://127.0.0.1:7700
 `)
@@ -66,7 +66,7 @@ Quorate is ready: 3 nodes are up, n2 is the leader. Data is in ./data; press Ctr
   n3  http://127.0.0.1:7720
 
 Try:
-  curl -X PUT --data-binary 'hello' http://127.0.0.1:7700/v1/kv/greeting
+  curl -X PUT --data-binary hello http://127.0.0.1:7700/v1/kv/greeting
   curl http://127.0.0.1:7720/v1/kv/greeting
   quorate status
 

@@ -5,7 +5,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { DevError, checkPorts, planNodes } from '../../src/cli/dev/dev-plan.ts'
-import { shellQuote } from '../../src/cli/shared/shell-quote.ts'
+import { shellQuote } from '../../src/platform/shell.ts'
 import { waitFor } from '../support/wait-for.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))

@@ -22,7 +22,7 @@ export async function staticCredentials(env: Environment): Promise<S3Credentials
   const keys = complete(given[0], given[1], given[2])
   if (keys !== undefined) return keys
   const named = env['AWS_SHARED_CREDENTIALS_FILE']
-  const file = named || join(env['HOME'] || '/', '.aws', 'credentials')
+  const file = named || join(env['HOME'] || env['USERPROFILE'] || '/', '.aws', 'credentials')
   const profile = env['AWS_PROFILE'] || 'default'
   let text: string
   try {

@@ -1,7 +1,7 @@
 // Builds the `quorate serve` command line for a new member from the addresses of the existing members.
 import type { ClusterStatus, MemberStatus } from '../../client/index.ts'
 import { isLoopback, parseAddress, type Address } from '../../server/config/addresses.ts'
-import { shellQuote } from '../shared/shell-quote.ts'
+import { shellQuote } from '../../platform/shell.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { parseUrl } from '../../lib/url.ts'
 

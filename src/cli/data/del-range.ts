@@ -8,7 +8,7 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import { flagOf, type DelCommandOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { boundsOf, isMain, openClient, type CommandContext } from '../shared/run-command.ts'
-import { shellQuote } from '../shared/shell-quote.ts'
+import { shellQuote } from '../../platform/shell.ts'
 
 /** Far below the limit per command, because all other requests wait while a batch is applied. */
 const BATCH_KEYS = 1_000

@@ -4,7 +4,7 @@ import { basename, relative } from 'node:path'
 import { Transform } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { LineSplitter } from '../../lib/lines.ts'
-import { shellQuote } from '../shared/shell-quote.ts'
+import { CURL, shellQuote } from '../../platform/shell.ts'
 import type { DevNode } from './dev-plan.ts'
 
 /** Longer lines are split to bound memory use. */
@@ -51,7 +51,7 @@ export function bannerText({ nodes, upCount, leader, dataDir, command, changes, 
   const isDefault = nodes.length === 3 && nodes[0]!.httpPort === 7700 && caFile === undefined
   const urls = nodes.map(({ url }) => (caFile === undefined ? url : url.replace('http:', 'https:')))
   const [curl, ca] =
-    caFile === undefined ? ['curl', ''] : [`curl --cacert ${shellQuote(caFile)}`, ` --ca ${shellQuote(caFile)}`]
+    caFile === undefined ? [CURL, ''] : [`${CURL} --cacert ${shellQuote(caFile)}`, ` --ca ${shellQuote(caFile)}`]
   const endpoints = isDefault ? '' : `${ca} --endpoints ${urls.join(',')}`
   const all = nodes.length === 1 ? 'one node is' : `${nodes.length} nodes are`
   const which = upCount === nodes.length ? all : `${upCount} of ${nodes.length} nodes are`
@@ -63,7 +63,7 @@ export function bannerText({ nodes, upCount, leader, dataDir, command, changes, 
     ...nodes.map(({ name }, at) => `  ${name}  ${urls[at]}`),
     '',
     'Try:',
-    `  ${curl} -X PUT --data-binary 'hello' ${urls[0]}/v1/kv/greeting`,
+    `  ${curl} -X PUT --data-binary hello ${urls[0]}/v1/kv/greeting`,
     `  ${curl} ${urls.at(-1)}/v1/kv/greeting`,
     `  ${command} status${endpoints}`,
     '',

@@ -1,8 +1,9 @@
 // Runs the nodes of `quorate dev` as child processes, restarts them, and stops them together. Each child has its own
 // process group, so that Ctrl-C reaches it only through the supervisor, and an IPC channel, through which it detects
 // that the supervisor has exited.
-import { spawn, type ChildProcess } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import type { Writable } from 'node:stream'
+import { requestShutdown, spawnWithoutTerminal } from '../../platform/node-processes.ts'
 import { prefixLines } from './dev-output.ts'
 import type { DevNode } from './dev-plan.ts'
 import { EXIT_PERMANENT_FAILURE } from '../serve/serve-lifecycle.ts'
@@ -48,13 +49,13 @@ export class DevSupervisor {
     return this.#running.has(name) || this.#restarts.has(name)
   }
 
-  /** Sends SIGTERM to each node, and SIGKILL after KILL_AFTER_MS. */
+  /** Asks each node to shut down, and kills it after KILL_AFTER_MS. */
   stop(): void {
     if (this.#isStopping) return
     this.#isStopping = true
     for (const timer of this.#restarts.values()) clearTimeout(timer)
     this.#restarts.clear()
-    for (const child of this.#running.values()) child.kill('SIGTERM')
+    for (const child of this.#running.values()) requestShutdown(child)
     setTimeout(() => this.kill(), KILL_AFTER_MS).unref()
     this.#endIfDone()
   }
@@ -66,11 +67,7 @@ export class DevSupervisor {
   #spawn(node: DevNode): void {
     const { command, env, output } = this.#options
     const [program, ...before] = command
-    const child = spawn(program, [...before, ...node.args], {
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-      detached: true,
-      env,
-    })
+    const child = spawnWithoutTerminal(program, [...before, ...node.args], env)
     this.#running.set(node.name, child)
     const prefix = this.#options.prefix(node.name)
     child.stdout?.pipe(prefixLines(prefix)).pipe(output, { end: false })

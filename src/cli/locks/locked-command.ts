@@ -1,10 +1,11 @@
 // Runs a command while a lock or leadership is held. Terminates all its processes if the lock is lost or `quorate`
 // receives a signal.
-import { spawn, type ChildProcess } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { isatty } from 'node:tty'
-import { Watchdog, MARKER_VARIABLE } from '../../platform/command-watchdog.ts'
-import { hasTerminal, processGroup, processTree, type CommandProcesses } from '../../platform/command-processes.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { messageOf } from '../../lib/errors.ts'
+import { hasTerminal } from '../../platform/command-processes.ts'
+import { START_HINT, startCommand, type StartedCommand } from '../../platform/start-command.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal } from '../shared/output.ts'
 import { SAME_SIGNAL_MS, STOP_SIGNALS, type StopSignal } from '../shared/signals.ts'
 import { Terminator } from './terminator.ts'
@@ -32,36 +33,35 @@ export interface LockedCommand {
 }
 
 /** Resolves with the command's exit code. If the command was terminated, all its processes have exited by then. */
-export async function runLockedCommand({ io, words, env, lost, ttlMs }: LockedCommand): Promise<number> {
-  const [file, ...args] = words
+export async function runLockedCommand(command: LockedCommand): Promise<number> {
+  const { io, words, lost, ttlMs } = command
+  const [file] = words
   const isOnTerminal = hasTerminal()
-  // If `quorate` dies, the lock remains valid for at least two thirds of its TTL.
-  const watchdog = new Watchdog(Math.floor(Math.min(GRACE.lostMsMax, ttlMs / 3) / 1_000))
-  let processes!: CommandProcesses
   let terminator!: Terminator
   // Signal handlers run in a later turn of the event loop, after `processes` and `terminator` are assigned.
   let firstSignal: { readonly by: StopSignal; readonly atMs: number } | undefined
   const unlisten = io.onSignals(STOP_SIGNALS, (by) => {
     // The terminal also sends SIGINT to the command, which decides whether to exit.
-    if (by === 'SIGINT' && isOnTerminal && isatty(0)) processes.refresh()
+    if (by === 'SIGINT' && isOnTerminal && isatty(0)) processes?.refresh()
     else if (firstSignal === undefined) {
       firstSignal = { by, atMs: performance.now() }
       terminator.stop(GRACE.signalMs)
     } else if (performance.now() - firstSignal.atMs >= SAME_SIGNAL_MS) terminator.stop(0)
   })
-  const child = spawn(file!, args, {
-    stdio: 'inherit',
-    env: { ...process.env, ...env, [MARKER_VARIABLE]: watchdog.marker },
-    detached: !isOnTerminal,
-  })
-  const ended = exitOf(child, file!)
-  if (child.pid === undefined) {
+  let started: StartedCommand
+  try {
+    started = start(command, isOnTerminal)
+  } catch (error) {
     unlisten()
-    watchdog.end()
+    throw cannotRun(file!, error)
+  }
+  const { child, processes, release } = started
+  const ended = exitOf(child, file!)
+  if (processes === undefined) {
+    unlisten()
+    release()
     return (await ended).code
   }
-  watchdog.watch(isOnTerminal ? child.pid : -child.pid)
-  processes = isOnTerminal ? processTree(child.pid, watchdog.marker) : processGroup(child.pid)
   terminator = new Terminator(processes)
 
   const onLost = (): void => terminator.stop(Math.min(GRACE.lostMsMax, ttlMs * GRACE.lostPart))
@@ -82,9 +82,21 @@ export async function runLockedCommand({ io, words, env, lost, ttlMs }: LockedCo
   } finally {
     lost.removeEventListener('abort', onLost)
     unlisten()
-    watchdog.end()
+    release()
   }
 }
+
+const start = ({ io, words: [file, ...args], env, ttlMs }: LockedCommand, isOnTerminal: boolean): StartedCommand =>
+  startCommand(file!, args, {
+    env: { ...process.env, ...env },
+    isOnTerminal,
+    // If `quorate` dies, the lock remains valid for at least two thirds of its TTL.
+    graceSeconds: Math.floor(Math.min(GRACE.lostMsMax, ttlMs / 3) / 1_000),
+    warn: (message) => void write(io.stderr, `warning: ${message}\n`),
+  })
+
+const cannotRun = (file: string, error: unknown): CommandFailure =>
+  new CommandFailure('COMMAND', EXIT.usage, `${file} cannot be run: ${messageOf(error)}${START_HINT}`)
 
 interface ChildExit {
   readonly code: number
@@ -93,8 +105,6 @@ interface ChildExit {
 
 const exitOf = (child: ChildProcess, file: string): Promise<ChildExit> =>
   new Promise((resolve, reject) => {
-    child.on('error', (error) =>
-      reject(new CommandFailure('COMMAND', EXIT.usage, `${file} cannot be run: ${error.message}`)),
-    )
+    child.on('error', (error) => reject(cannotRun(file, error)))
     child.on('exit', (code, signal) => resolve({ code: code ?? 0, signal }))
   })

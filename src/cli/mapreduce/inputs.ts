@@ -1,7 +1,7 @@
 // Resolves the input of a job from files, directories and glob patterns.
 import * as fs from 'node:fs'
 import { realpath, stat } from 'node:fs/promises'
-import { isAbsolute, join, relative, resolve } from 'node:path'
+import { isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { glob, type FileSystemAdapter } from 'tinyglobby'
 import { fileOf, nameOf } from '../../mapreduce/file-names.ts'
 import type { InputFile } from '../../mapreduce/splits.ts'
@@ -60,7 +60,7 @@ async function pathsOf(directory: string, input: string): Promise<readonly strin
   // Try the literal name first, because it may contain glob characters.
   const found = await stat(full).catch(() => undefined)
   if (found?.isFile() === true) return [full]
-  return found === undefined ? matching(directory, input) : matching(full, '**')
+  return found === undefined ? matching(directory, input.replaceAll(sep, '/')) : matching(full, '**')
 }
 
 /**
@@ -120,5 +120,7 @@ export async function sharedPath(directory: string, path: string): Promise<strin
 
 function within(directory: string, path: string): string | undefined {
   const inside = relative(directory, path)
-  return inside === '..' || inside.startsWith('../') || isAbsolute(inside) ? undefined : inside
+  return inside === '..' || inside.startsWith(`..${sep}`) || isAbsolute(inside)
+    ? undefined
+    : inside.replaceAll(sep, '/')
 }

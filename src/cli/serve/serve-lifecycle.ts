@@ -47,7 +47,7 @@ export const CLOSE_DEADLINE_MS = 8_000
 /** With the deadline, this is still less than ten seconds. */
 const FORCED_EXIT_SECONDS = 1
 
-const PARENT_GONE = 'the parent process has exited'
+const PARENT_GONE = 'the parent process has exited or disconnected'
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const
 
 /**

@@ -11,7 +11,7 @@ import { parseEndpoints } from '../../client/connection/endpoint-address.ts'
 import { parseDuration, parseNumber, parseSize, type ParsedQuantity } from '../../server/config/units.ts'
 import type { PointInTimeArgument } from '../history/point-in-time.ts'
 import { unquoted, pathOf } from '../../server/config/raw-values.ts'
-import { shellQuote } from './shell-quote.ts'
+import { shellQuote } from '../../platform/shell.ts'
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:7720'
 

@@ -89,7 +89,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     inside: ['lib', 'secret-files.ts'],
     outside: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:tls', 'node:util'],
   },
-  /** Modules of a node list single files of it, so that only fork-child.ts starts their child processes. */
+  /** Other modules list its files individually, so that they load only what they need. */
   platform: {
     inside: ['lib', 'package-root.ts'],
     types: ['node/ports.ts'],
@@ -270,6 +270,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'storage',
       'platform/descriptors.ts',
       'platform/fork-child.ts',
+      'platform/node-processes.ts',
       'server',
       'transport/system-resolver.ts',
       'package-root.ts',

@@ -6,7 +6,7 @@ const PATTERNS = [
   /(['"`])(?:win32|darwin|linux)\1/g,
   /['"`]\/(?:proc|sys)\b/g,
   /\bfrom '[./]*platform\/os\.ts'/g,
-  /\bkill\(-/g,
+  /\bkill\(-|\bdetached:/g,
 ]
 
 export function checkPlatform(files: readonly SourceFile[]): Violation[] {

@@ -81,6 +81,11 @@ class ScriptedChild extends EventEmitter {
     if (!this.isSuspended || signal === 'SIGKILL') queueMicrotask(() => this.exit(null, signal))
   }
 
+  /** Replaces SIGTERM on Windows. */
+  disconnect() {
+    this.kill('SIGTERM')
+  }
+
   exit(code, signal = null) {
     this.connected = false
     this.emit('exit', code, signal)
