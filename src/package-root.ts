@@ -57,8 +57,9 @@ const bundlingError = (reason: string, options?: ErrorOptions): Error =>
 function packageRoot(directory = dirname(MODULE_PATH)): string | undefined {
   const manifest = join(directory, 'package.json')
   if (existsSync(manifest)) {
-    const { name } = JSON.parse(readFileSync(manifest, 'utf8')) as { name?: string }
-    return name === 'quorate' ? directory : undefined
+    const { name = '' } = JSON.parse(readFileSync(manifest, 'utf8')) as { name?: string }
+    // The package may be published under a scope.
+    return /^(?:@[^/]+\/)?quorate$/.test(name) ? directory : undefined
   }
   const parent = dirname(directory)
   return parent === directory ? undefined : packageRoot(parent)

@@ -37,7 +37,9 @@ jobs:
       - run: npm ci
       - name: Name this repository in the packages, as provenance requires
         run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-      - run: npm run pack:all -- packages
+      - run: npm run pack:all -- packages --scope "$NPM_SCOPE"
+        env:
+          NPM_SCOPE: ${{ vars.NPM_SCOPE }}
       - uses: actions/upload-artifact@v7
         with:
           name: packages
@@ -64,15 +66,9 @@ jobs:
           name: packages
       - name: Publish ${{ matrix.package }}
         env:
-          # A package can have a trusted publisher only once it exists.
-          FIRST_VERSION_TOKEN: ${{ secrets.NPM_FIRST_VERSION_TOKEN }}
           PACKAGE: ${{ matrix.package }}
-        run: |
-          if [[ -n $FIRST_VERSION_TOKEN ]]; then
-            registry=$(npm config get registry)
-            npm config set "${registry#*:}:_authToken" "$FIRST_VERSION_TOKEN"
-          fi
-          npm publish --provenance --access public "./$PACKAGE-${GITHUB_REF_NAME#v}.tgz"
+        # The name of a tarball starts with its scope, if it has one.
+        run: npm publish --provenance --access public ./*"$PACKAGE-${GITHUB_REF_NAME#v}.tgz"
 
   image:
     needs: test

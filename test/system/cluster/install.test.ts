@@ -33,12 +33,12 @@ async function exampleOf(page: string, language: string): Promise<string> {
   return example!
 }
 
-/** Creates a project that depends on one package, and returns its directory. */
-async function install(name: string, specifier: string): Promise<string> {
+/** Creates a project that depends on these packages, and returns its directory. */
+async function install(name: string, ...specifiers: string[]): Promise<string> {
   const project = join(workspace, name)
   await mkdir(project)
   await writeFile(join(project, 'package.json'), '{ "type": "module" }')
-  await npmInstall(project, specifier)
+  await npmInstall(project, ...specifiers)
   return project
 }
 
@@ -124,6 +124,41 @@ test('the CLI from a git URL does the same', async () => {
   await run('git', ['-c', 'user.name=Test', '-c', 'user.email=test@example.com', 'commit', '-qm', 'Test'], options)
   await expectWorkingCli(await install('git', `git+file://${repository}`))
 }, 900_000)
+
+describe('under a scope', () => {
+  let tarballs: string[]
+  beforeAll(async () => {
+    const args = ['scripts/build/packages.mjs', workspace, '--scope', '@acme']
+    tarballs = (await run(process.execPath, args, { cwd: ROOT })).stdout.trim().split('\n')
+  }, 600_000)
+
+  test.each([
+    ['their names', '@acme/quorate'],
+    ['aliases', 'quorate'],
+  ])('both packages work under %s', async (label, name) => {
+    const project = await install(label, `${name}@file:${tarballs[0]}`, `${name}-client@file:${tarballs[1]}`)
+    for (const suffix of ['', '-client']) {
+      const manifest = await readFile(join(project, 'node_modules', name + suffix, 'package.json'), 'utf8')
+      expect(JSON.parse(manifest).name).toBe(`@acme/quorate${suffix}`)
+    }
+    await expectWorkingCli(project)
+    const code = `import { startNode } from '${name}'
+      import { testCluster } from '${name}/testing'
+      import { Client } from '${name}-client'
+      const node = await startNode({ dataDir: 'embedded', listen: '${ANY_PORT}', thread: 'worker' })
+      const cluster = await testCluster()
+      for (const endpoints of [node.url!, cluster.endpoints]) {
+        const client = new Client({ endpoints, timeoutMs: 60_000 })
+        await client.put('greeting', 'hello')
+        console.log((await client.get('greeting'))?.text())
+        await client.close()
+      }
+      await Promise.all([node.close(), cluster.close()])`
+    await writeFile(join(project, 'app.ts'), code)
+    expect(await compile(project, { module: 'nodenext', types: ['node'] }, ['app.ts'])).toBe('')
+    expect(await evaluate(project, "import './app.js'")).toBe('hello\nhello\n')
+  })
+})
 
 test('npm lists the dependencies, and a node runs the installed copies', async () => {
   const names = ['fastify', 'level', 'msgpackr', 'pino']
