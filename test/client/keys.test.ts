@@ -1,7 +1,9 @@
 // Tests that every binary key survives encoding in a request path, proxies and URL parsers.
+import { posix } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { keyPath } from '../../src/client/entries/keys.ts'
+import { keyPath, nameTarget } from '../../src/client/entries/keys.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { nameOf } from '../../src/server/http/parsing/target.ts'
 import { SEED } from '../support/seed.ts'
 
 /** Returns the key that a node decodes from the path. */
@@ -85,4 +87,18 @@ describe('the request path of a key', () => {
     expect(keyPath('config/app-1/db.host')).toBe('/v1/kv/config/app-1/db.host')
     expect(keyPath('user:1')).toBe('/v1/kv64/dXNlcjox')
   })
+})
+
+test(`a lock's name survives a normalized path, and its slashes are encoded only if necessary (SEED=${SEED})`, () => {
+  const prng = new Prng(`lock names ${SEED}`)
+  const normalized = (target) => posix.normalize(parsed(target))
+  for (let round = 0; round < 2_000; round++) {
+    const segments = Array.from({ length: prng.between(2, 4) }, () =>
+      prng.pick(['', '.', '..', 'a', '.b', 'é :?#\\', '%2F']),
+    )
+    const target = `/v1/locks/${nameTarget(segments.join('/'))}`
+    expect(Buffer.from(nameOf(normalized(target)), 'latin1').toString()).toBe(segments.join('/'))
+    const plain = `/v1/locks/${segments.map(encodeURIComponent).join('/')}`
+    expect(target.includes('%2F')).toBe(normalized(plain) !== plain)
+  }
 })

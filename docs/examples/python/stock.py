@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import time
 import uuid
 from http.client import HTTPException
@@ -43,7 +44,7 @@ def put(key, value, if_match=None):
     if if_match is not None:
         headers["If-Match"] = if_match
     with request("PUT", f"/v1/kv/{quote(key)}", headers, json.dumps(value).encode()) as response:
-        return int(response.headers["ETag"].strip('"'))
+        return int(re.search(r"\d+", response.headers["ETag"])[0])
 
 
 def sell(key, amount):

@@ -3,6 +3,7 @@
 import { Mismatch, parseShape, type Shape } from '../../api/json/shape.ts'
 import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
+import { revisionOfTag } from '../../api/entity-tags.ts'
 import { ERRORS, type Outcome } from '../../api/errors.ts'
 import { isRetryableClientCode, type ClientErrorCode } from '../errors/client-error.ts'
 import { parseStoreIdentity } from '../../api/store-identity.ts'
@@ -65,7 +66,6 @@ export function header(response: ResponseHead, name: string): string | undefined
 }
 
 const DIGITS = /^\d{1,15}$/
-const ETAG = /^"(\d{1,15})"$/
 
 function numberHeader(response: ResponseHead, name: string): number | undefined {
   const text = header(response, name)
@@ -93,9 +93,9 @@ export function requiredNumber(response: TransportResponse, name: string): numbe
 }
 
 function requiredEtag(response: TransportResponse): number {
-  const [, digits] = ETAG.exec(header(response, 'etag') ?? '') ?? []
-  if (digits === undefined) throw unexpected(response, 'the header etag is missing or not a revision')
-  return Number(digits)
+  const revision = revisionOfTag(header(response, 'etag') ?? '')
+  if (revision === undefined) throw unexpected(response, 'the header etag is missing or not a revision')
+  return revision
 }
 
 // Successful responses

@@ -50,12 +50,17 @@ export function keyOfString(key: KeyString): Key {
   return Buffer.from(text, 'utf8').equals(bytes) ? text : bytes
 }
 
-/** Percent-encodes the name of a lock or election for use in a request path. */
-export const nameTarget = (name: Key): string =>
-  [...keyBytes(name)].map((byte) => (isPlainByte(byte) ? String.fromCharCode(byte) : percent(byte))).join('')
+/**
+ * Percent-encodes the name of a lock or election for use in a request path. Some proxies reject encoded slashes, so
+ * slashes and dots are encoded only if normalizing the path would change the name.
+ */
+export function nameTarget(name: Key): string {
+  const text = keyString(name)
+  const escaped = EMPTY_OR_DOT_SEGMENT.test(text) ? /[^\w~-]/g : /[^\w~./-]/g
+  return text.replaceAll(escaped, (unit) => percent(unit.charCodeAt(0)))
+}
 
-/** The dot is excluded because URL parsers remove dot segments. */
-const isPlainByte = (byte: number): boolean => /[A-Za-z0-9_~-]/.test(String.fromCharCode(byte))
+const EMPTY_OR_DOT_SEGMENT = /(?:^|\/)(?:\/|\.\.?(?:\/|$))/
 const percent = (byte: number): string => `%${byte.toString(16).padStart(2, '0').toUpperCase()}`
 
 function keyBytes(key: Key): Buffer {

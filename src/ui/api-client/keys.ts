@@ -40,7 +40,8 @@ export async function readKey(
   }
 }
 
-const revisionOf = (headers: Headers): number => Number(/"(\d+)"/.exec(headers.get('ETag') ?? '')?.[1] ?? 0)
+/** A compressing proxy may rewrite the tag `"17"` to `W/"17"` or `"17-gzip"`. */
+const revisionOf = (headers: Headers): number => Number(/"(\d+)/.exec(headers.get('ETag') ?? '')?.[1] ?? 0)
 
 function metadataOf(headers: Headers): Omit<LoadedKey, 'key' | 'value'> {
   const type = headers.get('Content-Type') ?? DEFAULT_TYPE

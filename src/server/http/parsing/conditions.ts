@@ -2,6 +2,7 @@
 // quoted revision, possibly modified by a compressing proxy. Other well-formed tags never match, and malformed tags are
 // rejected. Lists may contain empty elements, which proxies create when they join or drop header lines.
 import { NO_CONDITION, type Condition } from '../../../api/commands.ts'
+import { revisionOfTag } from '../../../api/entity-tags.ts'
 import { QuorateError } from '../../../api/errors.ts'
 
 interface ConditionHeaders {
@@ -17,11 +18,6 @@ export interface AnyRevision {
 
 const ABSENT: Condition = { kind: 'revision', revision: 0 }
 
-/**
- * Compressing proxies rewrite the tag `"17"` without changing the value: nginx to `W/"17"`, others to `"17-gzip"`,
- * `"17--gzip"` or `"17;br"`.
- */
-const REVISION_TAG = /^(?:W\/)?"([1-9]\d{0,14})(?:(?:--?|;)[a-z]+)?"$/
 /** Each tag must be followed by a comma or the end of the header. */
 const TAG_LIST = /^[ \t,]*(?:(?:W\/)?"[\x21\x23-\x7e\x80-\xff]*"[ \t]*(?:,[ \t,]*|$))*$/
 const ANY = /^[ \t]*\*[ \t]*$/
@@ -48,11 +44,11 @@ export function writeCondition(headers: ConditionHeaders, cas: number | undefine
 
 function matchCondition(match: string): Condition | AnyRevision {
   if (ANY.test(match)) return { kind: 'exists' }
-  const only = revisionOf(match)
+  const only = revisionOfTag(match)
   if (only !== undefined) return { kind: 'revision', revision: only }
   const tags = tagsOf('If-Match', match)
   if (tags.length === 0) throw invalid('If-Match is empty: specify * or the entity tag that the key must have.')
-  const revisions = new Set(tags.flatMap((tag) => revisionOf(tag) ?? []))
+  const revisions = new Set(tags.flatMap((tag) => revisionOfTag(tag) ?? []))
   const [revision] = revisions
   if (revision === undefined) return { kind: 'never' }
   return revisions.size === 1 ? { kind: 'revision', revision } : { kind: 'any-revision', revisions: [...revisions] }
@@ -64,7 +60,7 @@ export type ReadVerdict = 'send' | 'not-modified' | 'precondition-failed'
 export function readVerdict(headers: ConditionHeaders, modRevision: number): ReadVerdict {
   const match = headers['if-match']
   const noneMatch = headers['if-none-match']
-  const isIn = (tags: readonly string[]): boolean => tags.some((tag) => revisionOf(tag) === modRevision)
+  const isIn = (tags: readonly string[]): boolean => tags.some((tag) => revisionOfTag(tag) === modRevision)
   if (match !== undefined && !ANY.test(match) && !isIn(tagsOf('If-Match', match))) return 'precondition-failed'
   if (noneMatch === undefined) return 'send'
   return ANY.test(noneMatch) || isIn(tagsOf('If-None-Match', noneMatch)) ? 'not-modified' : 'send'
@@ -76,11 +72,6 @@ export function checkReadConditions(headers: ConditionHeaders): void {
   const noneMatch = headers['if-none-match']
   if (match !== undefined && !ANY.test(match)) tagsOf('If-Match', match)
   if (noneMatch !== undefined && !ANY.test(noneMatch)) tagsOf('If-None-Match', noneMatch)
-}
-
-function revisionOf(tag: string): number | undefined {
-  const digits = REVISION_TAG.exec(tag)?.[1]
-  return digits === undefined ? undefined : Number(digits)
 }
 
 function tagsOf(header: string, text: string): readonly string[] {
