@@ -271,11 +271,12 @@ export const CASES = {
         .commit({ fence: { name: 'free', token: 1 } }),
   },
   Transaction: {
-    get: inTransaction(async (tx, key) => [await tx.get('first'), await tx.get(key)]),
+    get: inTransaction(async (tx, key) => [await Promise.all([tx.get('first'), tx.get('second')]), await tx.get(key)]),
     getJson: inTransaction((tx, key) => tx.getJson(key)),
     put: inTransaction((tx, key) => (tx.put(key, BYTES), tx.get(key))),
     putJson: inTransaction((tx, key) => (tx.putJson(key, 1), tx.get(key))),
     delete: inTransaction((tx, key) => (tx.delete(key), tx.get(key))),
+    add: inTransaction((tx, key) => tx.add(key, 2)),
     commit: (c) => c.transaction((tx) => tx.commit()),
   },
   Entry: {
