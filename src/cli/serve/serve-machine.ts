@@ -1,6 +1,7 @@
 // The processes of a machine: the one that runs the node of `main` and the store supervisor, and one for each store.
 import { killIfExitHangs } from '../../platform/exit-watchdog.ts'
 import { systemClock } from '../../system-clock.ts'
+import { realPath } from '../../server/config/absolute-paths.ts'
 import type { NodeConfig } from '../../server/config/index.ts'
 import type { SharedLimit } from '../../server/memory-limit.ts'
 import { createLogger, type NodeLog } from '../../server/observability/logger.ts'
@@ -43,7 +44,8 @@ function sharingOf(limit: SharedLimit): (child: Child) => void {
 }
 
 /** The server is loaded only after the signal handlers are installed. */
-export function serveMachine(config: NodeConfig, warnings: readonly string[]): void {
+export function serveMachine(given: NodeConfig, warnings: readonly string[]): void {
+  const config = { ...given, dataDir: realPath(given.dataDir) }
   const nodeLog = logOf(config)
   const { log } = nodeLog
   for (const warning of warnings) log.warn(warning)

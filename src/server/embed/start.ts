@@ -1,9 +1,7 @@
 // The public `startNode`: runs a node in the application's process, from either a few options or a full configuration.
-import { existsSync, realpathSync } from 'node:fs'
-import { basename, dirname, join, resolve } from 'node:path'
 import { stderr } from 'node:process'
 import type { Logger as PinoLogger } from 'pino'
-import { withAbsolutePaths } from '../config/absolute-paths.ts'
+import { realPath, withAbsolutePaths } from '../config/absolute-paths.ts'
 import {
   ConfigError,
   type PartialNodeConfig,
@@ -106,11 +104,4 @@ async function open(options: EmbedOptions, { config: loaded, warnings }: LoadedC
 function defaultLogger({ name, logLevel, logFormat }: NodeConfig): Logger {
   const pretty = logFormat === 'pretty' || (logFormat === 'auto' && stderr.isTTY)
   return createLogger({ level: logLevel, pretty, color: stderr.isTTY, node: name }).log
-}
-
-/** Resolves symbolic links even if the directory does not exist yet, so that two paths to it cannot start two nodes. */
-function realPath(path: string): string {
-  const absolute = resolve(path)
-  if (existsSync(absolute)) return realpathSync(absolute)
-  return dirname(absolute) === absolute ? absolute : join(realPath(dirname(absolute)), basename(absolute))
 }
