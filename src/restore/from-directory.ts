@@ -9,8 +9,10 @@ import { lockReadOnly } from '../storage/directory-lock.ts'
 import { CorruptionError, DataDirectoryError } from '../storage/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
+import { isFileFault } from '../storage/state-db/disk/distrust.ts'
 import { PointerFile } from '../storage/state-db/disk/pointer-file.ts'
 import { openRaftLog } from '../storage/wal/open-raft-log.ts'
+import { checkAgainstLog, copyDistrusted, findDistrusted } from './distrusted-state.ts'
 import { Replay } from './replay.ts'
 import { type RestoreResult, type RestoreDestination, StagingDirectory } from './staging-directory.ts'
 
@@ -51,13 +53,27 @@ export async function withDirectoryLock<T>(path: string, work: () => Promise<T>)
 }
 
 /** Restores everything that the node had, including entries that may never have been committed. */
-export const restoreDirectory = (destination: RestoreDestination, path: string): Promise<RestoreResult> =>
-  withDirectoryLock(path, () => restoreLocked(destination, path))
+export const restoreDirectory = (
+  destination: RestoreDestination,
+  path: string,
+  acceptsDistrusted = false,
+): Promise<DirectoryRestoreResult> => withDirectoryLock(path, () => restoreLocked(destination, path, acceptsDistrusted))
 
-async function restoreLocked(destination: RestoreDestination, path: string): Promise<RestoreResult> {
+type DirectoryRestoreResult = RestoreResult & { readonly warnings?: readonly string[] }
+
+const distrustWarning = (reason: string): string =>
+  `the restored state passed verification, but its member had distrusted it: ${reason}` +
+  (isFileFault(reason) ? '' : '. Verification finds only damaged files, so the data may still be wrong')
+
+async function restoreLocked(
+  destination: RestoreDestination,
+  path: string,
+  acceptsDistrusted: boolean,
+): Promise<DirectoryRestoreResult> {
   const staging = await StagingDirectory.open(destination)
   try {
-    await copyState(`${path}/groups/0`, staging.groupPath)
+    const distrusted = acceptsDistrusted ? await copyDistrusted(`${path}/groups/0`, staging.groupPath) : undefined
+    if (distrusted === undefined) await copyState(`${path}/groups/0`, staging.groupPath)
     const states = await staging.openStates()
     try {
       const replay = new Replay(states.current, destination.clock)
@@ -65,19 +81,27 @@ async function restoreLocked(destination: RestoreDestination, path: string): Pro
       const scratch = `${staging.groupPath}/source`
       const log = await openCopiedLog(destination, `${path}/groups/0`, scratch, index)
       try {
+        if (distrusted !== undefined) checkAgainstLog(log, distrusted.meta, path)
         if (log !== undefined) await replay.apply(entriesAfter(log, index, path))
         else destination.logger.warn({}, `the log in ${path} is damaged; the entries after ${index} are lost`)
       } finally {
         await log?.close()
       }
       await fs.rm(scratch, { recursive: true, force: true })
-      return await staging.finish(states, replay)
+      const result = await staging.finish(states, replay)
+      return distrusted === undefined ? result : { ...result, warnings: [distrustWarning(distrusted.reason)] }
     } catch (error) {
       await states.current.close()
       throw error
     }
   } catch (error) {
     await staging.abandon()
+    if (
+      !acceptsDistrusted &&
+      error instanceof DataDirectoryError &&
+      (await findDistrusted(`${path}/groups/0`)).length > 0
+    )
+      error.message += '. As a last resort, --accept-distrusted verifies and restores its distrusted state'
     throw error
   }
 }
@@ -86,7 +110,9 @@ async function restoreLocked(destination: RestoreDestination, path: string): Pro
 async function copyState(from: string, to: string): Promise<void> {
   const state = await usableState(from)
   await copy(`${from}/state/${state}`, `${to}/state/${state}`)
-  await copy(`${from}/pointer`, `${to}/pointer`)
+  const pointer = await new PointerFile(nodeFileSystem, from).read()
+  // The log fills the empty state of a waiting member. The new node has no leader to wait for.
+  await new PointerFile(nodeFileSystem, to).write({ ...pointer!, isWaiting: false, distrusted: undefined })
 }
 
 /**
@@ -115,7 +141,7 @@ const isDirectory = (path: string): Promise<boolean> =>
 const copy = (from: string, to: string): Promise<void> =>
   fs.cp(from, to, { recursive: true, mode: constants.COPYFILE_FICLONE })
 
-/** Opens a copy of the log. Returns undefined if the log is corrupt, in which case only the state can be restored. */
+/** Opens a copy of the log. Returns undefined if the log is corrupt, but the state has something to restore. */
 export async function openCopiedLog(
   { logger }: Pick<RestoreDestination, 'logger'>,
   from: string,
@@ -133,7 +159,7 @@ export async function openCopiedLog(
     random: randomBytes,
     logger,
   }).catch((error: unknown) => {
-    if (error instanceof CorruptionError) return undefined
+    if (error instanceof CorruptionError && applied > 0) return undefined
     throw error
   })
 }

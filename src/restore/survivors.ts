@@ -5,7 +5,10 @@ import { tmpdir } from 'node:os'
 import type { Logger as PinoLogger } from 'pino'
 import { hashToHex } from '../lib/hash.ts'
 import type { EntryId } from '../raft/index.ts'
+import { DataDirectoryError } from '../storage/errors.ts'
+import { isFileFault } from '../storage/state-db/disk/distrust.ts'
 import { peekState } from '../storage/state-db/index.ts'
+import { checkAgainstLog, copyDistrusted } from './distrusted-state.ts'
 import {
   entriesAfter,
   openCopiedLog,
@@ -25,22 +28,38 @@ export interface SurvivorState extends SurvivorIdentity {
   readonly revision: number
   readonly keys: number
   readonly digest: string
+  /** Why the member distrusted this state, if it did. */
+  readonly distrusted: string | undefined
 }
 
-export async function readSurvivorState(path: string, logger: PinoLogger): Promise<SurvivorState> {
+/** As a last resort, it reads a state that was distrusted because of a fault in its files, but passes verification. */
+export async function readSurvivorState(
+  path: string,
+  logger: PinoLogger,
+  isLastResort = false,
+): Promise<SurvivorState> {
   const survivor = await readSurvivorIdentity(path)
-  return await withDirectoryLock(path, () => readLocked(path, survivor, logger))
+  return await withDirectoryLock(path, () => readLocked(path, survivor, logger, isLastResort))
 }
 
-async function readLocked(path: string, survivor: SurvivorIdentity, logger: PinoLogger): Promise<SurvivorState> {
+async function readLocked(
+  path: string,
+  survivor: SurvivorIdentity,
+  logger: PinoLogger,
+  isLastResort: boolean,
+): Promise<SurvivorState> {
   const scratch = await fs.mkdtemp(`${tmpdir()}/quorate-recover-`)
   try {
     const group = `${path}/groups/0`
-    await usableState(group)
-    const { term, index, revision, liveKeys, digest } = await peekState(group, `${scratch}/state`)
+    const distrusted = isLastResort ? await copyDistrusted(group, scratch) : undefined
+    if (distrusted === undefined) await usableState(group)
+    else if (!isFileFault(distrusted.reason))
+      throw new DataDirectoryError('INCOMPLETE', `its state was distrusted, and may be wrong: ${distrusted.reason}`)
+    const { term, index, revision, liveKeys, digest } = distrusted?.meta ?? (await peekState(group, `${scratch}/state`))
     const applied = { term, index }
     const log = await openCopiedLog({ logger }, group, scratch, index)
     try {
+      if (distrusted !== undefined) checkAgainstLog(log, applied, path)
       const last = log && entriesAfter(log, index, path).at(-1)
       return {
         ...survivor,
@@ -51,6 +70,7 @@ async function readLocked(path: string, survivor: SurvivorIdentity, logger: Pino
         revision,
         keys: liveKeys,
         digest: hashToHex(digest.live),
+        distrusted: distrusted?.reason,
       }
     } finally {
       await log?.close()

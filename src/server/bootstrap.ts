@@ -36,10 +36,11 @@ export async function findJoinTarget(
   config: NodeConfig,
   logger: PinoLogger,
   network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
+  mustExist = false,
 ): Promise<JoinTarget | undefined> {
   const { dataDir, whenLost } = config
   const directory = await awaitDisk(inspectDirectory(dataDir), 'the data directory', logger)
-  if (directory.kind === 'used') return undefined
+  if (directory.kind === 'used' || (mustExist && directory.kind !== 'removed')) return undefined
   if (directory.kind === 'removed') {
     if (directory.reason !== undefined) throw declaredLost(config, directory.reason)
     if (whenLost === 'stop' || Date.now() - directory.atMs < REJOIN_AFTER_MS) throw removed(config, directory.atMs)

@@ -13,12 +13,14 @@ export async function openDirectory(
   config: NodeConfig,
   target: JoinTarget | undefined,
   logger: PinoLogger,
+  mustExist = false,
 ): Promise<DataDirectory> {
   const { clusterToken } = config
   const directory = await openDataDirectory({
     path: config.dataDir,
     identity: target === undefined ? initialMemberIdentity(config) : joiningIdentity(config, target),
     isSameCluster: (remembered) => clusterId(clusterToken, remembered.founders) === remembered.clusterId,
+    mustExist,
     ballastBytes: config.ballastBytes,
     logger,
   })

@@ -22,8 +22,8 @@ export const isPermanentFailure = (error: unknown, settings: RejoinSettings): bo
   PERMANENT_FAILURES.has(codeOf(error)) || (codeOf(error) === 'FILES_LOST' && !mayRejoin(settings))
 
 /**
- * Whether a node that has stopped itself must be started again in this process, to join its cluster or replace its
- * state.
+ * Whether a node that has stopped itself must be started again in this process, to join its cluster or to reopen or
+ * replace its state.
  */
 export const shouldRestart = (error: Error, settings: RejoinSettings): boolean =>
   codeOf(error) === 'START_AGAIN' || (codeOf(error) === 'LOST_DATA' && mayRejoin(settings))

@@ -30,6 +30,15 @@ import type { Boot } from '../raft/index.ts'
 import { RequestReporter } from './observability/slow-requests.ts'
 import { lowFileLimitWarning, fileShares } from './open-files.ts'
 import { bootstrapConfiguration, openDirectory } from './open-directory.ts'
+import {
+  checkUnchanged,
+  planReopening,
+  reopeningFailure,
+  REQUIRED_FILES,
+  takeReopening,
+  type Reopening,
+} from './reopening.ts'
+import { codeOf } from './restart-policy.ts'
 import { awaitDisk } from './slow-start.ts'
 import { findPreviousCopies } from './previous-copies.ts'
 import { loadModule } from '../package-root.ts'
@@ -37,7 +46,7 @@ import { AuditFile } from './observability/audit-file.ts'
 import { openTimeFile } from '../storage/time-file.ts'
 import { openAmnesiaFlag } from '../storage/amnesia-flag.ts'
 import type { DataDirectory } from '../storage/data-directory.ts'
-import { FileMonitor } from '../storage/file-monitor.ts'
+import { FileMonitor, IncompleteDatabaseError } from '../storage/file-monitor.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { eraseRetired } from '../storage/erase-retired.ts'
 import { openStateStorage, prepareLevelDb, openFileShare, staggeredBufferSize } from '../storage/state-db/index.ts'
@@ -109,16 +118,18 @@ export async function startWith(
   role: StoreRole = {},
   memory: ProcessMemory = unguardedMemory(config.memoryLimitBytes),
 ): Promise<StartedNode> {
+  const reopening = takeReopening(config.dataDir)
   const closers: Closers = []
   const undo = async (): Promise<void> => {
     for (const close of closers.reverse()) await close()
   }
   try {
-    return await start(config, logger, { ...ports, ...role }, memory, closers)
+    return await start(config, logger, { ...ports, ...role }, memory, closers, reopening)
   } catch (error) {
     await undo().catch((second: unknown) =>
       logger.warn({ error: String(second) }, 'cleanup after a failed start also failed'),
     )
+    if (reopening !== undefined) throw reopeningFailure(config.dataDir, error)
     if (await retireUnusableDirectory(config, logger, NETWORK, error))
       return startWith(config, logger, ports, role, memory)
     throw error
@@ -131,19 +142,23 @@ async function start(
   { hasHttp, hasPeers, store, initialVersion, onMachineRequest, startupCheck, metricsOf }: OpenPorts & StoreRole,
   memory: ProcessMemory,
   closers: Closers,
+  reopening: Reopening | undefined,
 ): Promise<StartedNode> {
   const warning = lowFileLimitWarning(openFilesLimit())
   if (warning !== undefined) logger.warn(warning)
   const certificates = config.tls === undefined ? undefined : await Certificates.open(config.tls, { logger })
   closers.push(async () => certificates?.close())
-  const target = await findJoinTarget(config, logger, NETWORK)
-  const directory = await awaitDisk(openDirectory(config, target, logger), 'the data directory', logger)
+  const mustExist = reopening !== undefined
+  const target = await findJoinTarget(config, logger, NETWORK, mustExist)
+  const directory = await awaitDisk(openDirectory(config, target, logger, mustExist), 'the data directory', logger)
   closers.push(() => directory.close())
   const identity = { ...identityOf(config, directory), store: store?.name, storeId: store && config.clusterToken }
   const burst = new AcceptBurst()
   const clock = burst.yielding(systemClock)
   const opening = openStorage(config, directory, { clock, logger }, closers)
-  const { states, log, amnesia, timeStore, monitor } = await awaitDisk(opening, 'the state and the log', logger)
+  const storage = await awaitDisk(opening, 'the state and the log', logger)
+  const { states, log, amnesia, timeStore, monitor } = storage
+  const explain = guardRestarts(directory, storage, reopening)
   memory.releaseCache = () => states.current.releaseCache()
   const { incarnations: registry, starts, diskSpace } = directory
   const hello = peerHelloOf(identity.self, identity.boot, identity.url, directory)
@@ -202,8 +217,25 @@ async function start(
     metrics: async () => app?.metrics(),
     httpAddress: store === undefined ? app && http?.addressOf(app) : config.listen,
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
-    failed: node.failed.then((error) => monitor.explain(error)),
+    failed: node.failed.then(explain),
     ...controlsOf({ app, certificates, scheduler, node, audit, directory, monitor }),
+  }
+}
+
+/** Checks this run against the previous one. Returns a function that explains a failure and prepares the next run. */
+function guardRestarts(
+  { path, identity, incarnations }: DataDirectory,
+  { states, log, monitor }: Awaited<ReturnType<typeof openStorage>>,
+  reopening: Reopening | undefined,
+): (failure: Error) => Promise<Error> {
+  const describe = (): string => `member ${identity.nodeId}/${incarnations.own}, ${log.describeEnd()}`
+  if (reopening !== undefined) checkUnchanged(path, reopening, describe())
+  const run = { describe, attempt: reopening?.attempt ?? 0 }
+  const startedAtMs = systemClock.now()
+  return async (failure) => {
+    const error = await monitor.explain(failure)
+    const reopens = error instanceof IncompleteDatabaseError || (states.isDistrusted && codeOf(error) === 'START_AGAIN')
+    return reopens ? planReopening(path, error, run, systemClock.now() - startedAtMs) : error
   }
 }
 
@@ -331,10 +363,8 @@ async function openStorage(
   const { path, groupPath } = directory
   const monitor = new FileMonitor(path, systemClock, logger)
   closers.push(async () => monitor.stop())
-  // The lock file stands for the directory as a whole.
-  await monitor.addOpenFile(join(path, 'LOCK'))
-  for (const file of [join(path, 'identity'), join(path, 'incarnations'), join(groupPath, 'pointer')])
-    monitor.addRequiredFile(file)
+  await monitor.addLock(join(path, 'LOCK'), directory.lockAgain)
+  for (const name of REQUIRED_FILES) monitor.addRequiredFile(join(path, name))
   const { members, nodeId, joined } = directory.identity
   // A joining member starts with an empty configuration and receives its state from the leader.
   const configuration = bootstrapConfiguration(joined === undefined ? members : [])

@@ -32,6 +32,8 @@ export interface DataDirectoryOptions {
    * addresses have changed. Defaults to false.
    */
   readonly isSameCluster?: (stored: DirectoryIdentity) => boolean
+  /** Fails instead of creating or initialising the directory. */
+  readonly mustExist?: boolean
   /** Size of the ballast file; 0 disables it. Defaults to 64 MiB. */
   readonly ballastBytes?: number
   readonly logger: Logger
@@ -56,6 +58,8 @@ export interface DataDirectory {
    * Durably records that this node must not run again. Omit `reason` if an operator removed the node from the cluster.
    */
   readonly markRemoved: (reason?: string) => Promise<void>
+  /** Takes the lock again after its file was lost. Rejects if another process has taken it. */
+  readonly lockAgain: () => Promise<void>
   close(): Promise<void>
 }
 
@@ -82,7 +86,7 @@ const INITIALISATION_FILES = new Set([
 const cryptoRandom = (bytes: number): Uint8Array => globalThis.crypto.getRandomValues(new Uint8Array(bytes))
 
 export async function openDataDirectory(options: DataDirectoryOptions): Promise<DataDirectory> {
-  const { path, logger } = options
+  const { path, logger, mustExist = false } = options
   const fileSystem = options.fileSystem ?? nodeFileSystem
   const self: ExpectedIdentity = {
     formatVersion: options.identity.joined === undefined ? 1 : DATA_FORMAT_VERSION,
@@ -91,7 +95,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     ...options.identity,
     isSameCluster: options.isSameCluster ?? (() => false),
   }
-  await ensureDirectory(path)
+  if (!mustExist) await ensureDirectory(path)
   await checkNoForeignFiles(fileSystem, path)
   const sizeBytes = options.ballastBytes ?? BALLAST_BYTES
   const ballast = new BallastFile({ fileSystem, directory: path, sizeBytes, logger })
@@ -101,7 +105,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     await ballast.releaseIfFull()
     await finishRetirement(fileSystem, path)
     const paths = { fileSystem, path, groupPath: `${path}/groups/0` }
-    return await openLocked(paths, self, options.random ?? cryptoRandom, { lock, ballast })
+    return await openLocked(paths, self, options.random ?? cryptoRandom, { lock, ballast, mustExist })
   } catch (error) {
     await lock?.release()
     throw translateError(path, error)
@@ -118,12 +122,14 @@ async function openLocked(
   paths: DirectoryPaths,
   self: ExpectedIdentity,
   random: (bytes: number) => Uint8Array,
-  held: { lock: DirectoryLock; ballast: BallastFile },
+  held: { lock: DirectoryLock; ballast: BallastFile; mustExist: boolean },
 ): Promise<DataDirectory> {
   const { fileSystem, path, groupPath } = paths
-  const { lock, ballast } = held
+  const { ballast, mustExist } = held
+  let { lock } = held
   const identityPath = `${path}/identity`
   const stored = await readIdentity(fileSystem, identityPath, { ...self, formatVersion: DATA_FORMAT_VERSION })
+  if (stored === undefined && mustExist) throw new DataDirectoryError('INCOMPLETE', `${identityPath} is missing`)
   if (stored === undefined) await initialise(paths, self, random)
   const incarnations = await openIncarnations(fileSystem, `${path}/incarnations`)
   await checkComplete(paths, incarnations.isRegistered, stored?.members.length ?? 1)
@@ -151,6 +157,11 @@ async function openLocked(
     updateMembers: (members) => change({ members }),
     markRemoved: (reason) =>
       change({ removedAtMs: Date.now(), ...(reason === undefined ? {} : { removedBecause: reason }) }),
+    lockAgain: () =>
+      updates.run(async () => {
+        await lock.release()
+        lock = await lockDirectory(fileSystem, path, () => ballast.releaseIfFull())
+      }),
     async close() {
       await updates.run(() => Promise.resolve()) // Waits for queued updates.
       await ballast.close()

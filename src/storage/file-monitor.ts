@@ -5,7 +5,7 @@
 // would report neither a renamed parent directory nor a new mount.
 import { promises as fs, type BigIntStats } from 'node:fs'
 import { resolve } from 'node:path'
-import { messageOf } from '../lib/errors.ts'
+import { asError, messageOf } from '../lib/errors.ts'
 import { sleep } from '../lib/timers.ts'
 import type { Clock, Logger } from '../node/ports.ts'
 import { DataDirectoryError } from './errors.ts'
@@ -20,8 +20,16 @@ const POLL_EVERY_MS = 5_000
 /** How long the report of another failure may wait for a disk that hangs. */
 const EXPLAIN_WITHIN_MS = 1_000
 
-/** ESTALE means that another client of a network file system has deleted the file. */
-const GONE: ReadonlySet<unknown> = new Set(['ENOENT', 'ENOTDIR', 'ESTALE'])
+/** The pause before a repair. Meanwhile a moved file may return, or a deletion of everything may show as such. */
+const CONFIRM_AFTER_MS = 2_000
+
+const GONE: ReadonlySet<unknown> = new Set(['ENOENT', 'ENOTDIR'])
+
+/** A database lacks a file. Only opening it again shows whether any data is lost. */
+export class IncompleteDatabaseError extends Error {
+  override readonly name = 'IncompleteDatabaseError'
+  readonly code = 'START_AGAIN'
+}
 
 interface MonitoredFile {
   readonly path: string
@@ -58,6 +66,8 @@ export class FileMonitor {
   readonly #logger: Logger
   readonly #files = new Set<MonitoredFile>()
   readonly #databases = new Set<DatabaseFiles>()
+  #lock: { readonly file: MonitoredFile; readonly retake: () => Promise<void> } | undefined
+  #wasLockLost = false
   readonly #stopped = new AbortController()
 
   /** `directory` is the data directory, for use in messages. */
@@ -67,18 +77,15 @@ export class FileMonitor {
     this.#logger = logger
   }
 
-  /**
-   * Requires that the path keeps leading to this file, and that the file does not shrink. The caller must hold it open,
-   * so that its inode number is not reused.
-   */
-  async addOpenFile(path: string): Promise<MonitoredFile> {
-    const file = { path: resolve(path), opened: await fs.stat(path, { bigint: true }) }
-    this.#files.add(file)
-    return file
+  /** Calls `retake` if the lock file of the data directory is lost, but the node's other files are in place. */
+  async addLock(path: string, retake: () => Promise<void>): Promise<void> {
+    this.#lock = { file: await openFileAt(path), retake }
   }
 
+  /** Requires that the path keeps leading to this file, and that the file does not shrink. */
   async #monitor(handle: FileHandle): Promise<void> {
-    const file = await this.addOpenFile(handle.path)
+    const file = await openFileAt(handle.path)
+    this.#files.add(file)
     const [write, close] = [handle.write.bind(handle), handle.close.bind(handle)]
     let checkedAtMs = -Infinity
     const check = async (written: Promise<void>, nowMs: number): Promise<void> => {
@@ -111,7 +118,7 @@ export class FileMonitor {
 
   /** Polls until `stop`. */
   start(onLoss: (error: Error) => void): void {
-    void this.#poll(async () => (await this.#findLostFile()) ?? this.#findIncompleteDatabase(), onLoss)
+    void this.#poll(async () => (await this.#findLostFile()) ?? this.#checkRepairable(), onLoss)
   }
 
   stop(): void {
@@ -159,14 +166,48 @@ export class FileMonitor {
     return undefined
   }
 
+  async #checkRepairable(): Promise<Error | undefined> {
+    const loss = (this.#lock && (await changeOf(this.#lock.file))) ?? (await this.#findIncompleteDatabase())
+    if (loss === undefined) return undefined
+    await sleep(this.#clock, CONFIRM_AFTER_MS, this.#stopped.signal)
+    return (await this.#findLostFile()) ?? (await this.#retakeLock()) ?? this.#findIncompleteDatabase()
+  }
+
+  async #retakeLock(): Promise<Error | undefined> {
+    if (this.#lock === undefined) return undefined
+    const { file, retake } = this.#lock
+    const change = await changeOf(file)
+    if (change === undefined || this.#stopped.signal.aborted) return undefined
+    this.#wasLockLost = true
+    this.#logger.warn({}, `${file.path} ${change}: locking the data directory again`)
+    try {
+      await retake()
+    } catch (error) {
+      return asError(error)
+    }
+    await this.addLock(file.path, retake)
+    return undefined
+  }
+
   async #findIncompleteDatabase(): Promise<Error | undefined> {
     for (const database of this.#databases) {
       const loss = await database.findLoss()
-      if (loss !== undefined && this.#databases.has(database)) return new StateCorruptionError(database.path, loss)
+      const isDisplaced = loss !== undefined && (await database.isDisplaced())
+      if (loss === undefined || !this.#databases.has(database)) continue
+      if (!isDisplaced) return new IncompleteDatabaseError(`reopening and verifying ${database.path}: ${loss}`)
+      // Together, these losses suggest that the whole data directory is being deleted.
+      if (this.#wasLockLost) return lostFile(this.#directory, `${database.path} was deleted or replaced`)
+      return new StateCorruptionError(database.path, 'its directory is missing or was replaced')
     }
     return undefined
   }
 }
+
+/** The file must be held open, so that its inode number is not reused. */
+const openFileAt = async (path: string): Promise<MonitoredFile> => ({
+  path: resolve(path),
+  opened: await fs.stat(path, { bigint: true }),
+})
 
 async function changeOf({ path, opened }: MonitoredFile): Promise<string | undefined> {
   try {
@@ -180,7 +221,7 @@ async function changeOf({ path, opened }: MonitoredFile): Promise<string | undef
   }
 }
 
-const lostFile = (directory: string, what: string): DataDirectoryError =>
+export const lostFile = (directory: string, what: string): DataDirectoryError =>
   new DataDirectoryError(
     'FILES_LOST',
     `${what} while this node was running, so new writes would not survive a restart. Find out what changed ${directory}, ` +

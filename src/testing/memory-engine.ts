@@ -278,7 +278,7 @@ export class MemoryStore implements EngineStore {
 
   async sync(): Promise<void> {}
 
-  async setAside(number: number): Promise<undefined> {
+  async setAside(number: number): Promise<void> {
     await this.remove(number)
   }
 

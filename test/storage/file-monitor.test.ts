@@ -78,8 +78,14 @@ it.each([
   ['its SSTables', deleteAll(/\.ldb$/), /\d+\.ldb is missing/],
   ['its log', deleteAll(/\.log$/), /its log file is missing/],
   ['its manifest', deleteAll(/^MANIFEST/), /MANIFEST-\d+ is missing/],
+  ['LOCK', deleteAll(/^LOCK$/), /LOCK is missing/],
   ['CURRENT', deleteAll(/^CURRENT$/), /CURRENT is missing/],
-  ['its records', (where) => fs.rmSync(`${where}/records`, { recursive: true }), /records.* is missing/],
+  [
+    'its records',
+    (where) => fs.rmSync(`${where}/records`, { recursive: true }),
+    /records.* is missing/,
+    'STATE_CORRUPTION',
+  ],
   [
     'its place to a copy',
     (where) => {
@@ -87,9 +93,10 @@ it.each([
       fs.renameSync(where, `${where}.old`)
       fs.renameSync(`${where}.copy`, where)
     },
-    /its directory was replaced/,
+    /was replaced/,
+    'STATE_CORRUPTION',
   ],
-])('reports a state that has lost %s as corrupt', async (_, lose, message) => {
+])('reports a state that has lost %s', async (_, lose, message, code = 'START_AGAIN') => {
   const { engine, where } = await openState()
   for (let nth = 0; nth < 2; nth++) await writeSome(engine)
   await vi.waitUntil(async () => (await readVersion(where)).tables.size > 0, 60_000)
@@ -97,7 +104,7 @@ it.each([
   lose(where)
   let loss
   monitor.start((error) => (loss = error))
-  await expect.poll(() => loss).toMatchObject({ code: 'STATE_CORRUPTION', message: expect.stringMatching(message) })
+  await expect.poll(() => loss).toMatchObject({ code, message: expect.stringMatching(message) })
 })
 
 it.each([

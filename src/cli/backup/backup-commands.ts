@@ -56,6 +56,9 @@ const RECOVER_HELP = `
 Use this command after a majority of the nodes is permanently lost. Copy all surviving data directories to one machine
 and pass them as arguments. They are not modified.
 
+If no directory has a trusted state, it verifies the distrusted ones in the temporary directory. It never recommends a
+state that differed from the majority's, or that an operator distrusted.
+
 Examples:
   quorate recover /mnt/n1 /mnt/n3
   quorate recover /mnt/n1 /mnt/n3 --store orders`
@@ -199,6 +202,10 @@ function registerRestore(program: Command, io: DataIo): void {
     .option(
       '--accept-loss',
       'restore from the data directory of one node, or from scheduled backups that lack some writes',
+    )
+    .option(
+      '--accept-distrusted',
+      'use a state that the node has distrusted and not replaced, if it passes verification',
     )
     .option('--admin-token-file <FILE>', 'revoke all tokens, and make the token in this file the admin token')
   withConnectionOptions(command, 'time limit for each request of --wait')

@@ -23,17 +23,8 @@ const STORE_REMEDY = 'If it has a quorum, use "quorate store move" instead. Othe
 export async function recover(io: DataIo, paths: readonly string[], options: RecoverOptions): Promise<void> {
   const { store: wanted = MAIN_STORE } = options
   try {
-    const { log: logger } = createLogger({ level: 'error', pretty: true, color: false, node: 'recover' })
-    const all: SurvivorState[] = []
-    const damaged: Damaged[] = []
-    for (const path of paths) {
-      await resolveSource(path, wanted)
-        .then((node) => readSurvivorState(node, logger))
-        .then(
-          (remains) => all.push(remains),
-          (error: unknown) => damaged.push({ path, reason: damageReason(error) }),
-        )
-    }
+    const trusted = await readAll(paths, wanted, false)
+    const { all, damaged } = trusted.all.length > 0 ? trusted : await readAll(paths, wanted, true)
     const best = mostUpToDate(all)
     if (best === undefined) throw new CommandFailure('DAMAGED', EXIT.notApplied, damaged.map(describe).join('; '))
     const foreign = all.find(({ clusterId }) => clusterId !== best.clusterId)
@@ -57,6 +48,21 @@ export async function recover(io: DataIo, paths: readonly string[], options: Rec
   } catch (error) {
     await reportFileError(io, error, options.json === true)
   }
+}
+
+async function readAll(paths: readonly string[], store: string, isLastResort: boolean) {
+  const { log: logger } = createLogger({ level: 'error', pretty: true, color: false, node: 'recover' })
+  const all: SurvivorState[] = []
+  const damaged: Damaged[] = []
+  for (const path of paths) {
+    await resolveSource(path, store)
+      .then((node) => readSurvivorState(node, logger, isLastResort))
+      .then(
+        (remains) => all.push(remains),
+        (error: unknown) => damaged.push({ path, reason: damageReason(error) }),
+      )
+  }
+  return { all, damaged }
 }
 
 /** An unusable directory. It is reported but not fatal, because another directory may suffice. */
@@ -96,7 +102,7 @@ const rowOf = ({
   digest,
 ]
 
-function restoreCommand({ path, name, members }: SurvivorState, store: string): string {
+function restoreCommand({ path, name, members, distrusted }: SurvivorState, store: string): string {
   const peer = members.find((member) => member.name === name)?.peer ?? 'HOST:PORT'
   const dead = asMachines(members, store)
     .map((member) => member.name)
@@ -106,9 +112,12 @@ function restoreCommand({ path, name, members }: SurvivorState, store: string): 
     store === MAIN_STORE
       ? `--data-dir NEW --name ${name} --peer-advertise ${peer}`
       : `--store ${store} --data-dir DATA_DIR_OF_${machine} --name ${machine}`
-  return `quorate restore ${path} ${destination} --dead ${dead} --accept-loss`
+  return `quorate restore ${path} ${destination} --dead ${dead} --accept-loss${distrusted === undefined ? '' : ' --accept-distrusted'}`
 }
 
-const recoveryAdvice = ({ name, path }: SurvivorState, command: string): string =>
-  `${name} has the latest entry. If a majority of the nodes can still be started, start them instead; no data is lost that way.\n` +
+const recoveryAdvice = ({ name, path, distrusted }: SurvivorState, command: string): string =>
+  (distrusted === undefined
+    ? `${name} has the latest entry. If a majority of the nodes can still be started, start them instead; no data is lost that way.\n`
+    : `No directory has a trusted state. ${name} has the latest entry, and its state passes verification, but was distrusted: ${printable(distrusted)}\n` +
+      'If another member still has its state, start all nodes instead.\n') +
   `Otherwise restore from ${printable(path)}. Writes that were stored only on the lost nodes cannot be recovered:\n\n  ${printable(command)}\n`

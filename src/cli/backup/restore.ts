@@ -22,7 +22,7 @@ import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { HINTS } from '../stores/stores.ts'
 
-/** `reached` and `warnings` are set only for scheduled backups, and `id` only for a store other than `main`. */
+/** `reached` is set only for scheduled backups, and `id` only for a store other than `main`. */
 type RestoreSummary = RestoreResult & Partial<ArchiveRestoreResult> & { readonly id?: string }
 
 export interface RestoreOptions extends RestoreTargetOptions, CommonOptions {
@@ -31,6 +31,7 @@ export interface RestoreOptions extends RestoreTargetOptions, CommonOptions {
   readonly peerAdvertise: string
   readonly dead?: string
   readonly copy?: true
+  readonly acceptDistrusted?: true
   readonly from?: string
   readonly replace?: true
   readonly wait?: true
@@ -197,7 +198,7 @@ async function fromDirectory(
       `the directory of one node may lack writes that the lost cluster acknowledged. Compare the surviving directories with "quorate recover". ` +
         'To restore from this one, add --accept-loss',
     )
-  return await restoreDirectory(next, path)
+  return await restoreDirectory(next, path, options.acceptDistrusted)
 }
 
 function adminTokenHashOf({ adminTokenFile }: RestoreOptions): string | undefined {

@@ -13,7 +13,7 @@ import { MemoryHttp } from './memory-http.ts'
 type Log = Parameters<typeof startWith>[1]
 
 export class InProcessSupervisor {
-  readonly #config: NodeConfig
+  #config: NodeConfig
   readonly #log: Log
   readonly #ports: OpenPorts
   readonly #failed: Deferred<Error> = deferred()
@@ -31,6 +31,9 @@ export class InProcessSupervisor {
   async start(): Promise<void> {
     const started = await startWith(this.#config, this.#log, this.#ports)
     const versions = { release: VERSION, node: process.version }
+    // A restart must keep a port that the system has chosen, because clients know it.
+    const { listen } = this.#config
+    this.#config = { ...this.#config, listen: { ...listen, port: started.httpAddress?.port ?? listen.port } }
     this.#started = started
     this.#server = new MemoryServer({ node: started.node, stores: started.stores, logger: this.#log, versions })
     void started.failed.then((error) => this.#onStopped(started, error))
@@ -67,14 +70,16 @@ export class InProcessSupervisor {
     this.#server?.kill()
     this.#server = undefined
     if (this.#closing !== undefined) return
-    if (!shouldRestart(error, this.#config)) {
-      this.#log.error({ code: codeOf(error) }, `${this.#config.name} had to stop: ${error.message}`)
-      return this.#failed.resolve(error)
-    }
-    this.#log.info({ reason: error.message }, 'restarting the node')
+    if (!shouldRestart(error, this.#config)) return this.#fail(error)
+    this.#log.warn({ reason: error.message }, 'restarting the node')
     this.#restarting = started
       .close()
       .then(() => this.start())
-      .catch((second: Error) => this.#failed.resolve(second))
+      .catch((second: Error) => this.#fail(second))
+  }
+
+  #fail(error: Error): void {
+    this.#log.error({ code: codeOf(error) }, `${this.#config.name} had to stop: ${error.message}`)
+    this.#failed.resolve(error)
   }
 }

@@ -4,7 +4,7 @@
 //   groups/0/state/<n>/  one state per directory
 //
 // The switch is crash-safe because the pointer file is replaced atomically. Whichever state it does not name is removed
-// at the next start.
+// at the next start, except a distrusted state that has no replacement yet.
 import { assert } from '../../lib/assert.ts'
 import type { KvMeta } from '../../kv/types.ts'
 import type {
@@ -25,7 +25,14 @@ import type { EngineStore, StateEngine } from './disk/engine.ts'
 import { StateCorruptionError, StateDirectoryError } from './format/errors.ts'
 import { META_KEY } from './format/keys.ts'
 import { readMeta } from './format/meta-codec.ts'
-import { distrusted, isRepeated, checkNotRepeated, repeatedCorruptionError } from './disk/distrust.ts'
+import {
+  distrusted,
+  isFileFault,
+  isRepeated,
+  LAST_RESORT,
+  checkNotRepeated,
+  repeatedCorruptionError,
+} from './disk/distrust.ts'
 import { PointerFile, type StatePointer } from './disk/pointer-file.ts'
 import type { RowDigest } from './disk/rows.ts'
 import { ReceivedState, StateReceiver } from './snapshots/snapshot-receiver.ts'
@@ -40,6 +47,9 @@ import { decode, initialiseState, openStoredState } from './disk/stored-state.ts
  * yet know that it has been replaced.
  */
 const RECEIVERS_MAX = 2
+
+/** A distrusted state is deleted if less space than this is free while its replacement arrives, or afterwards. */
+const FREE_BYTES_MIN = { whileReceiving: 128 * 1024 * 1024, onceReplaced: 1024 * 1024 * 1024 }
 
 export interface StateStorageOptions {
   /** The directory of the pointer file. It must exist. */
@@ -75,7 +85,12 @@ export async function openStateDirectory(options: StateStorageOptions): Promise<
   let pointer: StatePointer | undefined
   try {
     pointer = await findPointer(context)
-    if (!mayRepair || pointer.distrusted?.state !== pointer.state) return await openAt(context, pointer)
+    if (pointer.distrusted?.state !== pointer.state) return await openAt(context, pointer)
+    if (!mayRepair)
+      throw new StateDirectoryError(
+        'DISTRUSTED',
+        `the state is not trusted: ${pointer.distrusted.reason}. ${LAST_RESORT}`,
+      )
     checkNotRepeated(pointer.distrusted)
   } catch (error) {
     if (!mayRepair || !isCorruption(error)) throw error
@@ -115,7 +130,9 @@ async function markDistrusted(
     state,
     pendingMarker: undefined,
     receivedIndex: 0,
-    distrusted: found,
+    // Without the pointer file, the node may have been waiting, and may have distrusted a state before.
+    isWaiting: pointer === undefined || pointer.isWaiting,
+    distrusted: pointer === undefined ? { ...found, earlierAtMs: 0 } : found,
     erasedIndex: pointer?.erasedIndex,
   }
   await pointerFile.write(next)
@@ -128,6 +145,8 @@ async function markDistrusted(
  * from the log or requests a snapshot.
  */
 async function replace({ options, pointerFile }: OpenContext, given: StatePointer): Promise<StatePointer> {
+  // The state of an earlier occurrence has had its replacement, unless the node was still waiting for it.
+  if (given.isWaiting !== true) await options.store.removeSetAside()
   const state = given.state + 1
   if ((await options.store.list()).includes(state)) await options.store.remove(state)
   await createEmpty(options, state)
@@ -140,37 +159,33 @@ async function replace({ options, pointerFile }: OpenContext, given: StatePointe
     erasedIndex: given.erasedIndex,
   }
   await pointerFile.write(next)
-  options.logger.error(
-    { reason: given.distrusted?.reason },
-    'the state of this node cannot be trusted: waiting for a snapshot from the leader, while still voting and replicating the log',
-  )
   return next
 }
 
 async function openAt({ options, pointerFile, limiter }: OpenContext, pointer: StatePointer): Promise<StateStorage> {
   const { store } = options
-  const { state } = pointer
+  const { state, isWaiting = false } = pointer
   const numbers = await store.list()
   if (!numbers.includes(state) || (await store.isBlank(state))) {
     throw new StateCorruptionError(store.describe(state), `it is missing, but ${pointerFile.path} refers to it`)
   }
   for (const number of numbers) {
     if (number === state) continue
-    if (number === pointer.distrusted?.state) await keepForAnalysis(options, number)
-    else {
+    if (isWaiting && number === pointer.distrusted?.state) await store.setAside(number, pointer.distrusted.reason)
+    else if (!isWaiting || number > state) {
       options.logger.info({ leftover: store.describe(number) }, 'removing an unused state from an earlier run')
       await store.remove(number)
     }
   }
   const made = new StateNumbers(state)
   const current = await openState(options, limiter, made, state)
-  return new StateDirectory(options, { limiter, pointerFile, numbers: made, current, pointer })
-}
-
-async function keepForAnalysis({ store, logger }: StateStorageOptions, number: number): Promise<void> {
-  const folder = await store.setAside(number)
-  if (folder !== undefined)
-    logger.info({ folder }, 'kept the distrusted state for analysis: delete it when it is no longer needed')
+  if (isWaiting)
+    options.logger.error(
+      { reason: pointer.distrusted?.reason },
+      `the state of this node cannot be trusted: waiting for a snapshot from the leader, while still voting and replicating the log. ${LAST_RESORT}`,
+    )
+  const kept = isWaiting ? numbers.filter((number) => number < state) : []
+  return new StateDirectory(options, { limiter, pointerFile, numbers: made, current, pointer, kept })
 }
 
 /**
@@ -278,6 +293,8 @@ interface Opened {
   readonly numbers: StateNumbers
   readonly current: OpenState
   readonly pointer: StatePointer
+  /** The states that a waiting node has distrusted. They stay in place if another one is already set aside. */
+  readonly kept: number[]
 }
 
 class StateDirectory implements StateStorage {
@@ -293,6 +310,7 @@ class StateDirectory implements StateStorage {
   /** States up to this number, except the current one, predate the last rewrite or snapshot installation. */
   #outdatedNumber = 0
   readonly #numbers: StateNumbers
+  readonly #kept: number[]
   readonly #receivers = new Set<StateReceiver>()
 
   constructor(options: StateStorageOptions, opened: Opened) {
@@ -302,6 +320,7 @@ class StateDirectory implements StateStorage {
     this.#current = opened.current
     this.#pointer = opened.pointer
     this.#numbers = opened.numbers
+    this.#kept = opened.kept
   }
 
   get current(): StateStore {
@@ -326,11 +345,12 @@ class StateDirectory implements StateStorage {
 
   async distrust(reason: string): Promise<void> {
     this.#isDistrusted = true
-    await this.#updatePointer(({ state, distrusted: earlier, ...rest }) => ({
-      ...rest,
-      state,
-      distrusted: earlier?.state === state ? earlier : distrusted(state, reason, earlier),
-    }))
+    await this.#updatePointer((pointer) => {
+      const { state, distrusted: earlier } = pointer
+      if (earlier?.state !== state) return { ...pointer, distrusted: distrusted(state, reason, earlier) }
+      // A verdict takes precedence, because it rules the state out as a last resort.
+      return isFileFault(reason) ? pointer : { ...pointer, distrusted: { ...earlier, reason } }
+    })
     const found = this.#pointer.distrusted!
     if (isRepeated(found)) throw repeatedCorruptionError(found)
   }
@@ -339,11 +359,30 @@ class StateDirectory implements StateStorage {
     for (const receiver of this.#receivers) if (receiver.isOver) this.#receivers.delete(receiver)
     if (this.#receivers.size >= RECEIVERS_MAX) throw new Error(`already receiving ${RECEIVERS_MAX} snapshots`)
     const { store, recordDigest, rowDigest } = this.#options
+    const makeRoom = (): Promise<void> => this.#makeRoom(FREE_BYTES_MIN.whileReceiving)
+    if (this.isWaiting) await makeRoom()
     const number = this.#numbers.next()
     const engine = await store.open(number, 'new')
     const receiver = new StateReceiver({ store, number, limiter: this.#limiter, recordDigest, rowDigest }, engine)
     this.#receivers.add(receiver)
-    return receiver
+    if (!this.isWaiting) return receiver
+    return {
+      write: (chunk) => receiver.write(chunk).then(makeRoom),
+      finish: () => receiver.finish(),
+      abort: () => receiver.abort(),
+    }
+  }
+
+  /** Deletes the distrusted states if less than `freeBytesMin` is free. */
+  async #makeRoom(freeBytesMin: number): Promise<void> {
+    const { store, fileSystem, directory } = this.#options
+    if ((await fileSystem.freeBytes(directory)) >= freeBytesMin) return
+    await this.#removeKept()
+    await store.removeSetAside()
+  }
+
+  async #removeKept(): Promise<void> {
+    for (const number of this.#kept.splice(0)) await this.#options.store.remove(number)
   }
 
   async install(received: ReceivedSnapshot): Promise<StateStore> {
@@ -380,6 +419,8 @@ class StateDirectory implements StateStorage {
     this.#previous = undefined
     await previous.db.close()
     await this.#options.store.remove(previous.number)
+    await this.#removeKept()
+    if (this.#pointer.distrusted !== undefined) await this.#makeRoom(FREE_BYTES_MIN.onceReplaced)
   }
 
   get erasedIndex(): LogIndex {

@@ -1,6 +1,6 @@
 // Opens the log: recovers the segments, and reconciles the two copies of term and vote.
 import { assert } from '../../lib/assert.ts'
-import type { Logger, RaftStorage } from '../../node/ports.ts'
+import type { Logger } from '../../node/ports.ts'
 import type { HardState, LogIndex } from '../../raft/index.ts'
 import { CorruptionError } from '../errors.ts'
 import { directoryOf, type FileSystem } from '../file-system.ts'
@@ -31,7 +31,7 @@ const SEGMENT_BYTES = 16 * 1024 * 1024
 /** Smaller segments would leave no space for entries after the start frame. */
 const SEGMENT_BYTES_MIN = 8 * 1024
 
-export async function openRaftLog(options: RaftLogOptions): Promise<RaftStorage> {
+export async function openRaftLog(options: RaftLogOptions): Promise<DiskRaftLog> {
   const { fileSystem, directory, logger } = options
   const segmentBytes = options.segmentBytes ?? SEGMENT_BYTES
   assert(segmentBytes >= SEGMENT_BYTES_MIN, `segments of ${segmentBytes} bytes are too small`)
@@ -57,7 +57,7 @@ async function assemble(
   segmentBytes: number,
   files: RecoveredFiles,
   voteFile: VoteFile,
-): Promise<RaftStorage> {
+): Promise<DiskRaftLog> {
   const { fileSystem, directory, logger } = options
   const hardState = reconcile(files, voteFile, options)
   const keepFrom = options.keepFrom === 'uncommitted' ? hardState.commitIndex + 1 : options.keepFrom

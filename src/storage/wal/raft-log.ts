@@ -92,6 +92,12 @@ export class DiskRaftLog implements RaftStorage {
     return (this.#compaction ?? this.#positions.base).index + 1
   }
 
+  /** Describes the last entry and the vote. Closing and opening an intact log does not change the text. */
+  describeEnd(): string {
+    const [{ last }, { term, votedFor }] = [this.#positions, this.#hardState]
+    return `entry ${last.index} of term ${last.term}, vote for ${votedFor ?? 'nobody'} in term ${term}`
+  }
+
   get sizeBytes(): number {
     let bytes = 0
     for (const segment of this.#segments) bytes += segment.usedBytes

@@ -15,7 +15,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['reads'],
     ['history'],
     ['limits.ts'],
-    ['staging.ts', 'startup-scan.ts'],
+    ['staging.ts', 'startup-scan.ts', 'verify.ts'],
     ['state-db.ts'],
     ['state-storage.ts'],
     ['index.ts'],

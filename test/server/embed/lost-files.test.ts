@@ -1,4 +1,6 @@
 // An embedded node whose files are deleted, moved or replaced stops acknowledging writes, and its host keeps running.
+// If no data is lost, the node continues.
+import { spawn } from 'node:child_process'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -21,7 +23,7 @@ const FAULTS = {
   },
   'a segment is truncated': (dataDir) => fs.truncateSync(join(dataDir, firstSegment)),
   ...Object.fromEntries(
-    ['LOCK', 'identity', 'incarnations', 'groups/0/pointer', 'groups/0/vote', firstSegment].map((name) => [
+    ['identity', 'incarnations', 'groups/0/pointer', 'groups/0/vote', firstSegment].map((name) => [
       `${name} is deleted`,
       remove(name),
     ]),
@@ -31,6 +33,11 @@ const FAULTS = {
 const CASES = [
   ...Object.entries(FAULTS).map(([name, fault]) => [name, fault, 'FILES_LOST']),
   ['the state is deleted', remove('groups/0/state'), 'STATE_CORRUPTION'],
+  [
+    'the lock and the state are deleted',
+    (dataDir) => ['LOCK', 'groups/0/state'].forEach((name) => remove(name)(dataDir)),
+    'FILES_LOST',
+  ],
 ]
 
 test.concurrent.for(CASES)('the node stops if %s', async ([, fault, code], { expect }) => {
@@ -48,4 +55,37 @@ test.concurrent.for(CASES)('the node stops if %s', async ([, fault, code], { exp
   expect(errors).toContain(`n1 had to stop: ${failure.message}`)
   expect((await send('/readyz')).status).toBe(503)
   expect((await send('/v1/kv/k?timeout=200ms', { method: 'PUT', body: 'lost' })).ok).toBe(false)
+})
+
+async function startLogged(dataDir) {
+  const warnings = []
+  const logger = { debug() {}, info() {}, error() {}, warn: (_, message) => warnings.push(message) }
+  const node = await startNode({ dataDir, logger, listen: '127.0.0.1:0', settings: { 'ballast-size': '0' } })
+  await node.client({ timeoutMs: 60_000 }).put('k', 'v')
+  return Object.assign(node, { warnings })
+}
+
+test.concurrent('the node reopens its state on the same port, without the link that led to it', async ({ expect }) => {
+  const dataDir = fs.mkdtempSync(join(folder, 'case-'))
+  fs.symlinkSync(dataDir, `${dataDir}.link`)
+  await using node = await startLogged(`${dataDir}.link`)
+  const url = `http://127.0.0.1:${node.httpAddress.port}/v1/kv/k`
+  fs.unlinkSync(`${dataDir}.link`)
+  remove('groups/0/state/1/LOCK')(dataDir)
+  await expect.poll(() => fs.existsSync(join(dataDir, 'groups/0/state/1/LOCK'))).toBe(true)
+  await expect.poll(async () => (await fetch(url, { headers: { connection: 'close' } })).text()).toBe('v')
+  expect(node.warnings).toContain('restarting the node')
+})
+
+test.concurrent('the node stops if another process has taken its lost lock', async ({ expect, onTestFinished }) => {
+  const dataDir = fs.mkdtempSync(join(folder, 'case-'))
+  await using node = await startLogged(dataDir)
+  // The new file is locked before it appears, so the node cannot win a race for it.
+  const script = `const [, to] = process.argv
+    globalThis.db = new (require('level').Level)(to + '.other')
+    db.open().then(() => fs.renameSync(to + '.other/LOCK', to + '/LOCK'))
+    process.stdin.resume()`
+  const other = spawn(process.execPath, ['-e', script, dataDir])
+  onTestFinished(() => void other.kill())
+  expect(await node.failed).toMatchObject({ code: 'LOCKED' })
 })

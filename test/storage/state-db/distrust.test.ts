@@ -1,10 +1,11 @@
 // Tests corrupt and distrusted states on disk. A cluster member continues without the state, and no reader gets a wrong
 // value.
-import { promises as fs } from 'node:fs'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { existsSync, promises as fs, readFileSync } from 'node:fs'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
+import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { StateCorruptionError } from '../../../src/storage/state-db/index.ts'
-import { Writer, latestOf, levelFixture, textOf, transfer } from './support.ts'
+import { Writer, latestOf, levelFixture, memoryFixture, textOf, transfer } from './support.ts'
 
 const KEYS = 300
 const valueOf = (at) => `${at} ${'x'.repeat(at % 300)}`
@@ -25,6 +26,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   vi.useRealTimers()
+  vi.restoreAllMocks()
   await open?.current.close()
   open = undefined
   await fixture.dispose()
@@ -141,5 +143,91 @@ describe('a distrusted state', () => {
   it('fails to open if no other member can send a snapshot', async () => {
     await fs.rm(`${fixture.directory}/state/1/CURRENT`)
     await expect(fixture.open()).rejects.toThrow(/restore a single-node cluster, .*or use a backup/)
+  })
+})
+
+const MiB = 1024 * 1024
+const pathOf = (name) => `${fixture.directory}/${name}`
+const setFree = (bytes) => vi.spyOn(nodeFileSystem, 'freeBytes').mockResolvedValue(bytes)
+const keptReason = () =>
+  existsSync(pathOf('state-distrusted')) && readFileSync(pathOf('state-distrusted/reason'), 'utf8')
+const skipADay = () => vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 86_400_000 })
+
+async function distrust(reason) {
+  await (await reopen()).distrust(reason)
+  await close()
+  await reopen()
+}
+
+async function receive() {
+  const { current } = await (await memoryFixture()).open()
+  onTestFinished(() => current.close())
+  await new Writer(current).entry([['key', Buffer.from('right')]])
+  await current.drain()
+  return transfer(current, open)
+}
+
+async function replace() {
+  await open.install(await receive())
+  await open.finishInstall()
+}
+
+describe('the last copy', () => {
+  it.each([
+    [1, [true, false, false]],
+    [500, [true, true, false]],
+    [2_000, [true, true, true]],
+  ])('with %i MiB free, exists while waiting, while receiving and afterwards: %j', async (free, expected) => {
+    setFree(free * MiB)
+    await distrust('first')
+    const found = [keptReason()]
+    const received = await receive()
+    found.push(keptReason())
+    await open.install(received)
+    await open.finishInstall()
+    expect([...found, keptReason()].map(Boolean)).toEqual(expected)
+  })
+
+  it('gives way to a snapshot that fills the disk', async () => {
+    await distrust('first')
+    setFree(MiB).mockResolvedValueOnce(500 * MiB)
+    await receive()
+    expect(keptReason()).toBe(false)
+  })
+
+  it.each(['pointer', 'state', 'state/2/CURRENT'])('survives the loss of %s during the wait', async (name) => {
+    await distrust('first')
+    await close()
+    await fs.rm(pathOf(name), { recursive: true })
+    skipADay()
+    expect((await reopen()).isWaiting).toBe(true)
+    expect(keptReason()).toContain('first')
+  })
+
+  it('takes the place of a state that had its replacement', async () => {
+    setFree(2_000 * MiB)
+    await distrust('first')
+    await replace()
+    await close()
+    skipADay()
+    await distrust('second')
+    expect(keptReason()).toContain('second')
+  })
+
+  it('stays beside an unfinished snapshot if the pointer file is lost, but no copy outlasts a purge', async () => {
+    setFree(2_000 * MiB)
+    await fs.mkdir(pathOf('state/2'))
+    await fs.rm(pathOf('pointer'))
+    await reopen()
+    expect(await fs.readdir(pathOf('state'))).toEqual(['1', '3'])
+    await replace()
+    expect(await open.finishErasure(1)).toBe(true)
+    expect([await fs.readdir(pathOf('state')), keptReason()]).toEqual([['4'], false])
+  })
+
+  it('is not used again by a member that has no peers any more', async () => {
+    await (await reopen()).distrust('first')
+    await close()
+    await expect(fixture.open()).rejects.toMatchObject({ code: 'DISTRUSTED' })
   })
 })

@@ -1,8 +1,21 @@
-// Records that a state was distrusted because it is corrupt or differs from the majority's. The node discards it and
+// Records that a state was distrusted because it is corrupt or differs from the majority's. The node sets it aside and
 // receives a snapshot. A second occurrence within a day suggests faulty memory or a faulty disk, so the node stops.
 import { StateDirectoryError } from '../format/errors.ts'
 
 const DAY_MS = 86_400_000
+
+/** The directory in `groups/0` to which a distrusted state is moved, and the file in it that holds the reason. */
+export const SET_ASIDE = { directory: 'state-distrusted', reasonFile: 'reason' } as const
+
+export const LAST_RESORT =
+  'If no member has a usable state, stop all nodes and run "quorate recover" with their data directories'
+
+/**
+ * Whether the node itself found a fault in its files, which verification can refute. A state that the majority or an
+ * operator has rejected may be wrong although it is intact. Earlier releases have stored nothing but these texts.
+ */
+export const isFileFault = (reason: string): boolean =>
+  /^the state in .* is damaged: |pointer is missing, but | failed with ENOENT$/.test(reason)
 
 export interface DistrustRecord {
   /** The number of the state. If it is still current, the next start replaces it. */
@@ -10,7 +23,7 @@ export interface DistrustRecord {
   readonly reason: string
   /** Unix time in milliseconds. */
   readonly atMs: number
-  /** When the previous state was distrusted. */
+  /** When the previous state was distrusted. 0 if that is unknown, because the pointer file was lost. */
   readonly earlierAtMs?: number | undefined
 }
 
@@ -38,5 +51,5 @@ export const repeatedCorruptionError = ({ reason, atMs }: DistrustRecord): State
     `the state of this member was corrupt twice within 24 hours, so its memory or disk is probably faulty. ` +
       `Latest error: ${reason}. Check the hardware. Then run "quorate member replace NAME" on any machine and start ` +
       'the replacement with an empty --data-dir, or restart this node unchanged after ' +
-      new Date(atMs + DAY_MS).toISOString(),
+      `${new Date(atMs + DAY_MS).toISOString()}. ${LAST_RESORT}`,
   )

@@ -138,11 +138,8 @@ export interface EngineStore {
   copy(from: number, to: number): Promise<void>
   /** Syncs the directories of a complete, closed state. */
   sync(number: number): Promise<void>
-  /**
-   * Keeps a distrusted state for analysis, replacing any earlier one, and returns its new location. If disk space is
-   * low, removes the state and returns undefined.
-   */
-  setAside(number: number): Promise<string | undefined>
+  /** Moves a distrusted state out of the list, with the reason. Does nothing if another one is already set aside. */
+  setAside(number: number, reason: string): Promise<void>
   /** Removes the state kept by `setAside`, if any. */
   removeSetAside(): Promise<void>
   /** Removes a state. Does nothing if it does not exist. */

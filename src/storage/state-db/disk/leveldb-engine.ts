@@ -6,6 +6,8 @@ import { Level } from 'level'
 import { FileSystemError } from '../../errors.ts'
 import { directoryOf, type FileSystem } from '../../file-system.ts'
 import { explainLockFailure } from '../../leveldb-lock-error.ts'
+import { replaceSmallFile } from '../../small-file.ts'
+import { SET_ASIDE } from './distrust.ts'
 import {
   bytesOfRows,
   ROWS_BYTES,
@@ -91,9 +93,6 @@ export const MAPPED_FILES_MAX = 64
 /** An empty directory with this name marks a main database that uses large blocks (reopening-engine.ts). */
 const LARGE_BLOCKS_MARKER = 'large-blocks'
 const LARGE_BLOCK_BYTES = 128 * KiB
-
-/** Disk space that must remain free if a distrusted state is kept for analysis. */
-const FREE_BYTES_MIN = 1024 * MiB
 
 /**
  * The manifest with which LevelDB creates a database. It is never synced, so it may be empty after a power failure.
@@ -221,6 +220,9 @@ class LevelDbEngine implements Engine {
 
   async close(): Promise<void> {
     this.#onClose?.()
+    // If the log file was deleted, only the memtable has the latest batches. The next opening reports any other loss.
+    const names = await fs.readdir(this.#db.location).catch(() => undefined)
+    if (names?.some((name) => name.endsWith('.log')) === false) await this.flushMemtable()
     await this.#db.close()
   }
 }
@@ -232,8 +234,8 @@ interface DatabaseOptions extends LevelDbOptions {
 
 /**
  * The partitions of a state, in its `records` directory. Each subdirectory is named after the partition's number and
- * first revision: `0-0`, `1-260000`, and so on. A partition stored in the first partition's database is an empty
- * directory with the suffix `.first`.
+ * first revision: `0-0`, `1-260000`, and so on. A partition stored in the first partition's database has a
+ * directory without a database, with the suffix `.first`.
  */
 class LevelDbPartitions implements PartitionStore {
   readonly where: string
@@ -273,6 +275,8 @@ class LevelDbPartitions implements PartitionStore {
     else await this.#fileSystem.makeDirectory(unfinished)
     // LevelDB does not sync the directory after it has switched to a synced manifest.
     if (hasDatabase(name)) await this.#fileSystem.syncDirectory(unfinished)
+    // Cleanup jobs delete empty directories.
+    else await replaceSmallFile(this.#fileSystem, `${unfinished}/keep`, name)
     await this.#fileSystem.rename(unfinished, this.#pathOf(name))
     await this.#fileSystem.syncDirectory(this.#folder)
   }
@@ -382,18 +386,12 @@ export class LevelDbStore implements EngineStore {
       await this.#fileSystem.syncDirectory(directory)
   }
 
-  async setAside(number: number): Promise<string | undefined> {
-    const kept = this.#setAsidePath
-    await removeFolder(kept)
-    const size = await sizeOf(this.describe(number))
-    // Keep the old state only if there is enough space for its replacement, which will be about as large.
-    if ((await this.#fileSystem.freeBytes(this.#directory)) < 2 * size + FREE_BYTES_MIN) {
-      await this.remove(number)
-      return undefined
-    }
-    await this.#fileSystem.rename(this.describe(number), kept)
+  async setAside(number: number, reason: string): Promise<void> {
+    if ((await this.#fileSystem.stat(this.#setAsidePath)) !== undefined) return
+    await replaceSmallFile(this.#fileSystem, `${this.describe(number)}/${SET_ASIDE.reasonFile}`, { reason })
+    await this.#fileSystem.rename(this.describe(number), this.#setAsidePath)
+    await this.#fileSystem.syncDirectory(directoryOf(this.#directory))
     await this.#fileSystem.syncDirectory(this.#directory)
-    return kept
   }
 
   async removeSetAside(): Promise<void> {
@@ -407,7 +405,7 @@ export class LevelDbStore implements EngineStore {
   }
 
   get #setAsidePath(): string {
-    return `${this.#directory}-distrusted`
+    return `${directoryOf(this.#directory)}/${SET_ASIDE.directory}`
   }
 
   #partitionsOf(number: number): LevelDbPartitions {
@@ -448,15 +446,6 @@ export async function openDatabase(
     throw await openError(where, error)
   }
   return new LevelDbEngine(db, where, onOpen?.(where))
-}
-
-async function sizeOf(folder: string): Promise<number> {
-  const entries = await fs.readdir(folder, { recursive: true, withFileTypes: true })
-  const files = entries.filter((entry) => entry.isFile())
-  const sizes = await Promise.all(
-    files.map(async ({ parentPath, name }) => (await fs.stat(`${parentPath}/${name}`)).size),
-  )
-  return sizes.reduce((sum, size) => sum + size, 0)
 }
 
 export async function removeFolder(path: string): Promise<void> {

@@ -6,22 +6,29 @@ import { currentManifest, ManifestReader } from './leveldb-manifest.ts'
 
 export class DatabaseFiles {
   readonly path: string
-  /** The inode of the lock file, which LevelDB holds open. It identifies this database among its copies. */
-  readonly #lock: Promise<bigint | undefined>
+  /** Inodes. LevelDB holds the lock file open, so neither number is reused. */
+  readonly #opened: Promise<readonly (bigint | undefined)[]>
   /** LevelDB starts a new manifest only when it opens a database. */
   #manifest: ManifestReader | undefined
 
   constructor(path: string) {
     this.path = path
     // If this fails, only a replacement remains undetected.
-    this.#lock = this.#readLock().catch(() => undefined)
+    this.#opened = Promise.all([inodeOf(path), inodeOf(`${path}/LOCK`)]).catch(() => [])
+  }
+
+  /** Whether the directory is gone or is a different one. Opening it again could then yield other data. */
+  async isDisplaced(): Promise<boolean> {
+    const [now, [directory = now]] = [await inodeOf(this.path), await this.#opened]
+    return now === undefined || now !== directory
   }
 
   /** Describes what the database has lost, if anything. Calls must not overlap. */
   async findLoss(): Promise<string | undefined> {
     try {
-      const lock = await this.#readLock()
-      if (lock !== ((await this.#lock) ?? lock)) return 'its directory was replaced'
+      const [now, [, lock = now]] = [await inodeOf(`${this.path}/LOCK`), await this.#opened]
+      if (now === undefined) return 'LOCK is missing'
+      if (now !== lock) return 'LOCK was replaced'
       const manifest = (this.#manifest ??= new ManifestReader(`${this.path}/${await currentManifest(this.path)}`))
       // A listing that overlaps a switch of log files may contain neither, so only a second one is conclusive.
       const missing = (await this.#findMissing(manifest)) && (await this.#findMissing(manifest))
@@ -31,10 +38,6 @@ export class DatabaseFiles {
       if (code !== 'ENOENT') throw error
       return `${basename(path)} is missing`
     }
-  }
-
-  async #readLock(): Promise<bigint> {
-    return (await fs.stat(`${this.path}/LOCK`, { bigint: true })).ino
   }
 
   async #findMissing(manifest: ManifestReader): Promise<string | undefined> {
@@ -48,5 +51,14 @@ export class DatabaseFiles {
     // A compaction deletes an SSTable only after it has recorded that in the manifest.
     const after = await manifest.readTables()
     return absent.find((name) => after.has(name))
+  }
+}
+
+async function inodeOf(path: string): Promise<bigint | undefined> {
+  try {
+    return (await fs.stat(path, { bigint: true })).ino
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
   }
 }

@@ -5,6 +5,15 @@ const src = (file: string, find: string, replace: string): Patch => ({ file: `sr
 
 const beyondSimulation = 'its members hold no wrong state'
 
+const onDisk = (suite: string, narrowedTo: string) => ({
+  suites: [suite],
+  narrowedTo,
+  beyondSimulation: 'nothing deletes the files of its members',
+})
+const KEPT = 'test/storage/state-db/distrust.test.ts'
+const RESTORED = 'test/restore/distrusted-state.test.ts'
+const REOPENED = 'test/server/reopening.test.ts'
+
 export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S8a',
@@ -32,8 +41,8 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
     patches: [
       src(
         'storage/state-db/state-storage.ts',
-        '!mayRepair || pointer.distrusted?.state !== pointer.state',
-        '!mayRepair || pointer.distrusted?.state !== 0',
+        'pointer.distrusted?.state !== pointer.state',
+        'pointer.distrusted?.state !== 0',
       ),
     ],
     suites: ['test/node/integrity.slow.test.ts', 'test/storage/state-db/distrust.test.ts'],
@@ -45,5 +54,65 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
     patches: [src('node/integrity/repair.ts', 'await transferLeadership(undefined)', 'await Promise.resolve()')],
     suites: ['test/node/integrity.slow.test.ts'],
     beyondSimulation,
+  },
+  {
+    id: 'S10a',
+    what: 'a second fault during the wait for a snapshot deletes the last copy',
+    patches: [src('storage/state-db/state-storage.ts', 'given.isWaiting !== true', 'given.state > 0')],
+    ...onDisk(KEPT, 'during the wait'),
+  },
+  {
+    id: 'S10b',
+    what: 'any offer of a snapshot deletes the last copy',
+    patches: [src('storage/state-db/state-storage.ts', 'FREE_BYTES_MIN.whileReceiving', 'Infinity')],
+    ...onDisk(KEPT, '500 MiB'),
+  },
+  {
+    id: 'S10c',
+    what: 'recover offers a state that the majority or an operator rejected',
+    patches: [src('restore/survivors.ts', '!isFileFault(distrusted.reason)', "distrusted.reason === ''")],
+    ...onDisk(RESTORED, 'never offers'),
+  },
+  {
+    id: 'S10d',
+    what: 'a distrusted state is restored without the flag',
+    patches: [src('restore/from-directory.ts', 'acceptsDistrusted = false', 'acceptsDistrusted = true')],
+    ...onDisk(RESTORED, 'only with the flag'),
+  },
+  {
+    id: 'S10e',
+    what: 'a distrusted state is not checked against its digest',
+    patches: [
+      src(
+        'storage/state-db/verify.ts',
+        'await checkState({ ...shares, engine, limiter, where }, meta)',
+        'void [checkState, shares]',
+      ),
+    ],
+    ...onDisk(RESTORED, 'a lost record'),
+  },
+  {
+    id: 'S10f',
+    what: 'a distrusted state is not checked against the log',
+    patches: [src('restore/distrusted-state.ts', 'entry?.term === term', 'entry !== null')],
+    ...onDisk(RESTORED, 'another term'),
+  },
+  {
+    id: 'S10g',
+    what: 'an outvoted state inherits the reason of a later fault',
+    patches: [src('restore/distrusted-state.ts', 'distrusted.earlierAtMs === undefined', 'distrusted.atMs > 0')],
+    ...onDisk(RESTORED, 'earlier occurrence'),
+  },
+  {
+    id: 'S10h',
+    what: 'a node reopens a directory with another log',
+    patches: [src('server/reopening.ts', 'found !== describe()', "found === ''")],
+    ...onDisk(REOPENED, 'older copy'),
+  },
+  {
+    id: 'S10i',
+    what: 'a node that reopens its state initializes an empty directory',
+    patches: [src('server/reopening.ts', 'pending.set(dataDir, { ...run, attempt })', 'pending.delete(dataDir)')],
+    ...onDisk(REOPENED, 'is gone'),
   },
 ]

@@ -1,0 +1,60 @@
+// Guards the restart of a node that has stopped itself to reopen or replace its state. The cause may be a deletion that
+// is still in progress, so that start must find the same member with the same vote and log.
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { messageOf } from '../lib/errors.ts'
+import { DAMAGE_ADVICE, DataDirectoryError } from '../storage/errors.ts'
+import { lostFile } from '../storage/file-monitor.ts'
+import { codeOf } from './restart-policy.ts'
+
+/** The most restarts in a row. A node that has run for STABLE_MS starts a new count. */
+const ATTEMPTS_MAX = 3
+const STABLE_MS = 30_000
+
+/** The paths that must exist as long as a node runs. */
+export const REQUIRED_FILES = ['identity', 'incarnations', 'groups/0/pointer', 'groups/0/vote', 'groups/0/log']
+
+const LOSSES: ReadonlySet<unknown> = new Set(['CORRUPTION', 'STATE_CORRUPTION', 'INCOMPLETE', 'ENOENT'])
+
+export interface Reopening {
+  readonly attempt: number
+  /** Describes the identity, vote and log of the previous run. Call it after that node has closed. */
+  readonly describe: () => string
+}
+
+/** By data directory, because an application may restart its node with nothing but the same configuration. */
+const pending = new Map<string, Reopening>()
+
+/** Prepares the next start and returns `cause`, or returns a fatal error if there were too many attempts. */
+export function planReopening(dataDir: string, cause: Error, run: Reopening, ranMs: number): Error {
+  const attempt = ranMs < STABLE_MS ? run.attempt + 1 : 1
+  if (attempt > ATTEMPTS_MAX) {
+    const message = `files keep disappearing (${cause.message}). Stop the job that changes ${dataDir}, and start the node again`
+    return new DataDirectoryError('INCOMPLETE', message)
+  }
+  pending.set(dataDir, { ...run, attempt })
+  return cause
+}
+
+/** Returns undefined for an ordinary start. Throws before anything is written if a required file is gone. */
+export function takeReopening(dataDir: string): Reopening | undefined {
+  const reopening = pending.get(dataDir)
+  const loss = pending.delete(dataDir) ? findLoss(dataDir) : undefined
+  if (loss !== undefined) throw loss
+  return reopening
+}
+
+export function checkUnchanged(dataDir: string, { describe }: Reopening, found: string): void {
+  if (found !== describe()) throw lostFile(dataDir, `the data changed from (${describe()}) to (${found})`)
+}
+
+/** Reports a loss as FILES_LOST, so that no service manager starts the node again once its directory is empty. */
+export function reopeningFailure(dataDir: string, error: unknown): unknown {
+  if (!LOSSES.has(codeOf(error))) return findLoss(dataDir) ?? error
+  return lostFile(dataDir, `files were lost (${messageOf(error).replace(DAMAGE_ADVICE, '').trim()})`)
+}
+
+function findLoss(dataDir: string): Error | undefined {
+  const missing = REQUIRED_FILES.map((name) => join(dataDir, name)).find((path) => !existsSync(path))
+  return missing === undefined ? undefined : lostFile(dataDir, `${missing} was deleted or moved`)
+}
