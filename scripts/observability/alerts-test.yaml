@@ -87,11 +87,11 @@ tests:
               summary: Prometheus is not scraping all nodes.
               action: Start the missing node, or add it to the scrape targets.
 
-  - name: the writes of etcd clients fail on a full disk among many reads, while only reads fail in another cluster
+  - name: the writes of etcd clients time out among many reads, while only reads fail in another cluster
     interval: 1m
     input_series:
       - {
-          series: 'quorate_http_requests_total{job="a",route="/v3/{call}",method="POST",code="NO_SPACE"}',
+          series: 'quorate_http_requests_total{job="a",route="/v3/{call}",method="POST",code="TIMEOUT"}',
           values: '0+10x20',
         }
       - {
@@ -107,13 +107,26 @@ tests:
           values: '0+10x20',
         }
     alert_rule_test:
-      - eval_time: 15m
+      - &failing
+        eval_time: 15m
         alertname: QuorateWritesFail
         exp_alerts:
           - exp_labels: { severity: page, job: a }
             exp_annotations:
-              summary: 100% of writes are failing.
+              summary: More than 1% of writes are failing, or writes keep failing because disks are full.
               action: Check the "code" label of quorate_http_requests_total for the errors, and the node logs for their cause.
+
+  - name: writes fail on a full disk among many renewals, while another cluster rejects only one burst
+    interval: 1m
+    input_series:
+      - { series: 'quorate_http_requests_total{job="a",method="POST",code="NO_SPACE"}', values: '0+1x20 20x10' }
+      - { series: 'quorate_http_requests_total{job="a",method="POST",code="OK"}', values: '0+9000x31' }
+      - { series: 'quorate_http_requests_total{job="b",method="POST",code="NO_SPACE"}', values: '0x10 50x20' }
+      - { series: 'quorate_http_requests_total{job="b",method="POST",code="OK"}', values: '0+9000x31' }
+    alert_rule_test:
+      - *failing
+      - { <<: *failing, eval_time: 16m }
+      - { eval_time: 30m, alertname: QuorateWritesFail }
 
   - name: the node restarts during an outage of the bucket, which ends after two hours
     interval: 1m

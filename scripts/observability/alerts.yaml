@@ -32,13 +32,15 @@ groups:
           action: Run "quorate doctor", which names the slow part.
 
       - alert: QuorateWritesFail
+        # Renewals, releases and deletes succeed on full disks, and can far outnumber other writes. So NO_SPACE has no threshold.
         expr: >-
           sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD",access!="read",code=~"INTERNAL|NO_LEADER|NOT_READY|STATES_DIFFER|LEADERSHIP_LOST|TIMEOUT|NO_SPACE"}[5m]))
           / sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD",access!="read"}[5m])) > 0.01
+          or sum by (job, store) (increase(quorate_http_requests_total{access!="read",code="NO_SPACE"}[5m])) > 0
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: '{{ $value | humanizePercentage }} of writes are failing.'
+          summary: More than 1% of writes are failing, or writes keep failing because disks are full.
           action: Check the "code" label of quorate_http_requests_total for the errors, and the node logs for their cause.
 
       - alert: QuorateWritesSlow

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tests the alerts in scripts/observability/alerts.yaml with Prometheus and real nodes. Needs root, ports 18700 to 18799,
-# prometheus (or $PROMETHEUS), strace and openssl.
+# Tests the alerts in scripts/observability/alerts.yaml and the dashboard's queries with Prometheus and real nodes, under
+# the load of try-alerts-load.mjs. Needs root, ports 18700 to 18799, prometheus (or $PROMETHEUS), strace and openssl.
 #
 #   scripts/release/try-alerts.sh           injects the cause of each alert and expects it to fire. Durations in the rules are
 #                                           divided by ten, so this takes nine minutes
@@ -15,7 +15,7 @@ work=$(mktemp -d)
 cleanup() {
   jobs -p | xargs -r kill -KILL 2>/dev/null || true
   wait 2>/dev/null || true
-  mountpoint -q "$work/small" && umount "$work/small"
+  for disk in small full; do mountpoint -q "$work/$disk" && umount "$work/$disk"; done
   rm -rf "$work"
 }
 trap cleanup EXIT
@@ -35,21 +35,20 @@ serve() {
 }
 ready() { until curl -skf -m 2 "$1/readyz" >/dev/null; do sleep 0.2; done; }
 
-cat >load.mjs <<END
-import { Client } from '$root/dist/client/index.js'
-const endpoints = [0, 10, 20].map((step) => 'http://127.0.0.1:' + (Number(process.argv[2]) + step))
-const client = new Client({ endpoints })
-for (let at = 0; ; at++) {
-  const key = 'key/' + (at % 500)
-  client.put(key, 'x').catch(() => {})
-  fetch(endpoints[at % 3] + '/v1/kv/' + key, { method: 'PUT', body: 'y' }).then((answer) => answer.text()).catch(() => {})
-  await new Promise((resolve) => setTimeout(resolve, 60))
-}
-END
+# load PORTS...: runs the application against these nodes.
+load() { node "$root/scripts/release/try-alerts-load.mjs" "$root/dist/bundle/client.js" "$@" & }
 
 watch() {
   "${PROMETHEUS:-prometheus}" --config.file=prometheus.yaml --storage.tsdb.path=series --web.listen-address=127.0.0.1:18799 \
     >prometheus.log 2>&1 &
+}
+has_result() { [[ $(curl -sS http://127.0.0.1:18799/api/v1/query --data-urlencode "query=$1") =~ \"value\":\[[0-9.]+,\"[0-9] ]]; }
+# check_dashboard JOB: every query must return a number.
+check_dashboard() {
+  node -p 'require(process.argv[1]).panels.flatMap(({ targets }) => targets.map(({ expr }) => expr)).join("\n")' \
+    "$root/scripts/observability/dashboard.json" | sed "s/\$job/$1/g; s/\$store//g; s/\$__rate_interval/1m/g" >queries
+  while read -r query; do has_result "$query" || fail "the dashboard has no data for $query"; done <queries
+  say "all $(wc -l <queries) queries of the dashboard have data"
 }
 # Lists the alerts that have fired.
 raised() {
@@ -74,7 +73,7 @@ END
   for n in 1 2 3; do serve calm/n$n $((18690 + 10 * n)) $members; running[$n]=$pid; done
   for n in 1 2 3; do ready "http://127.0.0.1:$((18690 + 10 * n))"; done
   watch
-  node load.mjs 18700 &
+  load 18700 18710 18720
   end_s=$((SECONDS + 60 * ${2:-60}))
   while ((SECONDS < end_s)); do
     for n in 1 2 3; do
@@ -102,6 +101,7 @@ rule_files: [alerts.yaml]
 scrape_configs:
   - { job_name: troubled, static_configs: [{ targets: ['127.0.0.1:18730', '127.0.0.1:18740', '127.0.0.1:18750'] }] }
   - { job_name: old, static_configs: [{ targets: ['127.0.0.1:18760'] }] }
+  - { job_name: full, static_configs: [{ targets: ['127.0.0.1:18780'] }] }
   - job_name: certificate
     scheme: https
     tls_config: { insecure_skip_verify: true }
@@ -131,9 +131,14 @@ openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout key.pem -o
 openssl x509 -in new.pem -signkey key.pem -days 0 -out cert.pem
 serve certificate 18770 certificate=127.0.0.1:18771 --tls-cert cert.pem --tls-key key.pem
 
-for port in 18730 18740; do ready "http://127.0.0.1:$port"; done
+# A healthy node whose disk reaches the reserve later. Its reads and renewals then still succeed.
+mkdir full && mount -t tmpfs -o size=700m tmpfs full
+serve full/n1 18780 n1=127.0.0.1:18781 --space-reserve 400MiB
+
+for port in 18730 18740 18780; do ready "http://127.0.0.1:$port"; done
 watch
-node load.mjs 18730 &
+load 18730 18740 18750
+load 18780
 
 # ---------------------------------------------------------------------------------------------------------------- the causes
 
@@ -144,6 +149,7 @@ done &
 say "a disk fills, and one member differs"
 for _ in {1..110}; do head -c 3000000 /dev/zero >>small/fill; sleep 4; done 2>/dev/null &
 sleep 50
+check_dashboard troubled
 say "the backups are lost"
 mv backups/* lost
 sleep 25
@@ -153,6 +159,9 @@ sleep 25
 say "a member is killed"
 end $third
 sleep 90
+! has_result 'count_over_time(ALERTS{alertstate="firing",job="full"}[2h])' || fail "a healthy node raised an alert"
+say "a disk is full"
+head -c 350M /dev/zero >full/fill
 say "disks are slow"
 for pid in $first $second; do timeout 130 strace -qq -f -e trace=pwrite64 -e inject=pwrite64:delay_exit=700000 -o /dev/null -p "$pid" & done
 sleep 135
@@ -162,5 +171,8 @@ say "the majority is gone"
 end $second
 sleep 75
 
+for job in full troubled; do
+  has_result "ALERTS{alertname='QuorateWritesFail',alertstate='firing',job='$job'}" || fail "failing writes are hidden in the job $job"
+done
 diff <(raised) <(grep -o 'alert: .*' alerts.yaml | cut -d' ' -f2 | sort) || fail "not all alerts were raised (>)"
 say "each alert was raised by its cause"

@@ -7,6 +7,7 @@ import pino from 'pino'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../src/system-clock.ts'
 import { ERRORS, QuorateError } from '../../../src/api/errors.ts'
+import { Client, op } from '../../../src/client/index.ts'
 import { Writes } from '../../../src/node/writes/writes.ts'
 import { loadConfig } from '../../../src/server/config/index.ts'
 import { startNode } from '../../../src/server/start-node.ts'
@@ -94,6 +95,25 @@ it('the alert for failed writes selects the writes of etcd clients on a full dis
     '{route="/v3/{call}",method="POST",code="NO_SPACE"} 1',
   ])
   expect(read(ALERTS).match(/quorate_http_request\w+\{(?![^}]*access!="read").*/g)).toBeNull()
+})
+
+it.each([
+  ['get', (client) => client.get('a')],
+  ['getMany', (client) => client.getMany(['a', 'b'])],
+  ['a read-only txn', (client) => client.txn().then(op.get('a')).commit()],
+  ['a read-only txnDocument', (client) => client.txnDocument({ else: [{ get: { key: 'a' } }] })],
+  ['a read-only transaction', (client) => client.transaction((tx) => Promise.all([tx.get('a'), tx.get('b')]))],
+])('%s of the TypeScript client does not count as a write', async (_name, readWith) => {
+  const url = `http://127.0.0.1:${node.httpAddress.port}`
+  await using client = new Client({ endpoints: url })
+  const writes = async () =>
+    (await (await fetch(`${url}/metrics`)).text()).match(/^quorate_http_requests_total.*"POST",code.* [1-9].*/gm)
+  const atStart = await writes()
+  await client.put('a', '1')
+  const afterPut = await writes()
+  expect(afterPut).not.toEqual(atStart)
+  await readWith(client)
+  expect(await writes()).toEqual(afterPut)
 })
 
 it('a gRPC write counts as timed out if its client resets it near the deadline, but not earlier', async () => {

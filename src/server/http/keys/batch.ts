@@ -20,7 +20,7 @@ import {
   SNAPSHOT_HEADER,
 } from '../../../api/headers.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { returnsEntries, valuesReadBy } from '../../../api/operations/table.ts'
+import { isReadOnlyTxn, returnsEntries, valuesReadBy } from '../../../api/operations/table.ts'
 import { isLimitName, type LimitName } from '../../../api/overload.ts'
 import { REJECTIONS } from '../../../api/rejections.ts'
 import { expandedResultBytes, resultBytes } from '../../budget/sizes.ts'
@@ -135,6 +135,7 @@ function execute(
   snapshot?: SnapshotReads,
 ): void {
   const { request } = reply
+  if (items.every(onlyReads)) request.record.markAsRead()
   const values = responder.valuesFor(reply, responder.memory.of(reply))
   const done: BatchCallback = (results, revision, timing) => {
     request.record.timing = timing
@@ -159,6 +160,8 @@ function execute(
     ),
   )
 }
+
+const onlyReads = (item: BatchItem): boolean => item.op === 'read' || isReadOnlyTxn(item)
 
 function limitOfItem(item: BatchItemResponse): LimitName | undefined {
   if (item.kind === 'result' && item.result.kind === 'refused') return REJECTIONS[item.result.reason].limit
