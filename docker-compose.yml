@@ -1,6 +1,10 @@
 # Start three nodes:   docker compose up --build -d
 # Start or grow to five:   docker compose --profile five up --build -d
 # Shrink to three:   docker compose exec n1 quorate member remove n4 n5 && docker compose --profile five rm --stop --force n4 n5
+# Start without port 8000:   docker compose --env-file compose.no-8000.env up --build -d
+# Stop:   docker compose --profile five down
+# Stop, and delete all data:   docker compose --profile five down --volumes
+# Without the profile, down keeps n4 and n5, which would later stop the nodes of a new cluster.
 #
 # Clients on the host use 127.0.0.1:7700, 7710 and 7720 (7730, 7740). Clients in the Compose network use n1:7700, n2:7700
 # and so on, and the nodes report these addresses to them instead of the advertised loopback addresses.
@@ -44,7 +48,7 @@ services:
       QUORATE_NAME: n1
       QUORATE_ENDPOINTS: http://n1:7700
       QUORATE_ADVERTISE: http://127.0.0.1:7700
-    ports: ["127.0.0.1:7700:7700", "127.0.0.1:7800:7800", "127.0.0.1:7900:7900", "127.0.0.1:8000:8000"]
+    ports: ["127.0.0.1:7700:7700", "127.0.0.1:7800:7800", "127.0.0.1:7900:7900", "127.0.0.1:${HOST_PORT_8000-8000}:8000"]
     volumes: ["n1:/data"]
 
   n2:

@@ -2,13 +2,15 @@
 # Tests docker-compose.yml with Docker, in a separate project (quorate-trial) with new volumes. It reads and writes
 # through each port, runs clients on the host and in the Compose network, kills the leader's container, grows the cluster
 # from three nodes to five, creates a store, deletes one node's volume, and shrinks the cluster again. A writer runs
-# throughout, and every acknowledged write must exist at the end. Containers and volumes are always removed.
+# throughout, and every acknowledged write must exist at the end. It then stops and resets the cluster, and restores a
+# backup while another program has port 8000. Containers and volumes are always removed.
 # Needs Docker, curl, a built dist/ and the ports 7700, 7710, ... 7740, each also plus 100, 200 and 300.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if docker compose version >/dev/null 2>&1; then engine=(docker compose); else engine=(docker-compose); fi
-compose() { "${engine[@]}" -p quorate-trial --profile five "$@"; }
+without_profile() { "${engine[@]}" -p quorate-trial "$@"; }
+compose() { without_profile --profile five "$@"; }
 
 work=$(mktemp -d)
 cleanup() {
@@ -151,4 +153,33 @@ echo "looking for $total acknowledged writes through n$victim"
 while read -r number; do
   [[ $(curl -sSf -m 10 "$(url "$victim")/v1/kv/load/$number") == "$number" ]] || fail "write $number is lost"
 done <"$work/acknowledged"
+
+quietly() { "$@" >"$work/output" 2>&1 || { cat "$work/output" >&2; fail "$*"; }; }
+with_backup() { quietly without_profile run --rm -v "$work/main.backup:/main.backup:ro" n1 "$@"; }
+last=$(tail -1 "$work/acknowledged")
+has_last_write() { [[ $(curl -sf -m 10 "$(url "$1")/v1/kv/load/$last") == "$last" ]]; }
+
+echo "stopping the cluster, and starting it with its data"
+quietly compose down
+quietly without_profile up -d
+for node in 1 2 3; do within 120 has_last_write $node || fail "n$node did not keep its data"; done
+
+echo "taking a backup"
+without_profile exec -T n1 quorate backup - >"$work/main.backup" || fail "the backup"
+chmod a+r "$work/main.backup"
+with_backup backup verify /main.backup
+
+echo "resetting the cluster"
+quietly compose down --volumes
+own=label=com.docker.compose.project=quorate-trial
+left=$(docker ps -aq --filter $own && docker volume ls -q --filter $own)
+[[ -z $left ]] || fail "the reset kept $left"
+
+echo "restoring the backup while another program has port 8000"
+node -e 'http.createServer((_, response) => response.end("other")).listen(8000, "127.0.0.1")' &
+within 30 curl -sf -o "$work/other" http://127.0.0.1:8000 || fail "the other program did not start"
+with_backup restore /main.backup --data-dir /data --name n1 --peer-advertise n1:7701 --dead n1,n2,n3
+quietly without_profile --env-file compose.no-8000.env up -d
+for node in 1 2 3; do within 120 has_last_write $node || fail "n$node does not serve the restored data"; done
+within 120 vote 3 || fail "$(voters) nodes vote after the restore"
 echo "passed"
