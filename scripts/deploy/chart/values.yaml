@@ -88,7 +88,8 @@ settings: {}
 
 # How long a terminating pod keeps serving while it is removed from the Service.
 shutdownDelaySeconds: 5
-# The path of the readiness probe.
+# The path of the readiness probe. With /health?exclude=NOSPACE&stores, pods with full disks stay in the Service, and
+# serve reads and keep-alives.
 readinessPath: /readyz?stores
 
 networkPolicy:

@@ -19,6 +19,9 @@ export const ACCOUNTS: Steps = {
     await session.button('Log in').click()
     await page.waitForURL(/#\/keys\/apps\/shop\/$/)
     await session.sees('EUR')
+    await session.open('#/locks/')
+    await session.sees('you see only the names that you may lock')
+    assert.equal(await page.getByText('None.').count(), 0)
     await session.open('#/live/')
     await page.waitForURL(/#\/live\/apps\/shop\/$/)
 

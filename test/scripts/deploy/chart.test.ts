@@ -43,6 +43,12 @@ it('is the source of docs/kubernetes.yaml: run scripts/deploy/render.sh after a 
   expect(run('scripts/deploy/render.sh', ['--check'])).toEqual({ status: 0, output: '' })
 })
 
+it('offers a readiness probe that ignores free space', (context) => {
+  const path = '/health?exclude=NOSPACE&stores'
+  const { StatefulSet } = render(context, `readinessPath=${path}`)
+  expect(StatefulSet.spec.template.spec.containers[0].readinessProbe.httpGet.path).toBe(path)
+})
+
 it('has the version of the package', () => {
   expect(readFileSync(`${CHART}/Chart.yaml`, 'utf8')).toContain(`\nversion: ${VERSION}\nappVersion: ${VERSION}\n`)
   expect(readFileSync('scripts/deploy/restore-pod.yaml', 'utf8')).toContain(`image: quorate:${VERSION}\n`)

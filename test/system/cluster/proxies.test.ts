@@ -1,16 +1,19 @@
 // Runs the configurations in scripts/deploy with nginx and HAProxy. Only their addresses are changed.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Agent, request } from 'undici'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
+import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { bytes, Client as GrpcClient } from '../../server/etcd/harness.ts'
 import { programFor } from '../../support/programs.ts'
 import { claimBlock, RealCluster, until } from '../../support/real-cluster.ts'
 import { pauseFor } from '../../support/scale.ts'
+import { call, StoreCluster } from '../../support/store-cluster.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-proxies-'))
 let cluster
@@ -44,12 +47,27 @@ const PROXIES = {
   haproxy: { file: 'haproxy.cfg', argumentsFor: haproxyArguments },
 }
 
-async function startProxy(context, name, text = readFileSync(`scripts/deploy/${PROXIES[name].file}`, 'utf8')) {
+function isListening(port) {
+  const socket = connect(port, '127.0.0.1')
+  return once(socket, 'connect')
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy())
+}
+
+async function startProxy(
+  context,
+  name,
+  text = readFileSync(`scripts/deploy/${PROXIES[name].file}`, 'utf8'),
+  nodes = cluster,
+) {
   const program = programFor(context, name)
   const [http, grpc] = [nextPort++, nextPort++]
   const local = text
-    .replaceAll(/10\.0\.0\.(\d):7700/g, (_, number) => new URL(cluster.node(`n${number}`).url).host)
-    .replace(/(listen |bind ):?7700/, (_, word) => `${word}127.0.0.1:${http}`)
+    .replaceAll(/10\.0\.0\.(\d):7700/g, (_, number) => new URL(nodes.node(`n${number}`).url).host)
+    .replaceAll(/(listen |bind ):?7700/g, (_, word) => `${word}127.0.0.1:${http}`)
     .replace('listen 2379', `listen 127.0.0.1:${grpc}`)
   const proxy = spawn(program, PROXIES[name].argumentsFor(local), { stdio: ['ignore', 'ignore', 'pipe'] })
   const exited = once(proxy, 'exit')
@@ -62,7 +80,7 @@ async function startProxy(context, name, text = readFileSync(`scripts/deploy/${P
   const url = `http://127.0.0.1:${http}`
   await until(
     () => `${name} listens: ${log}`,
-    () => proxy.exitCode !== null || fetch(`${url}/livez`).catch(() => undefined),
+    () => proxy.exitCode !== null || isListening(http),
   )
   expect(proxy.exitCode, log).toBeNull()
   return { url, grpcUrl: text.includes('2379') ? `http://127.0.0.1:${grpc}` : url }
@@ -164,4 +182,42 @@ it("nginx's default Host header is rejected with the directive to set", async (c
   const response = await fetch(`${url}/v1/status`)
   expect(response.status).toBe(403)
   expect((await response.json()).detail).toContain('proxy_set_header Host $http_host')
+})
+
+it('nodes that require HTTPS and have full disks pass their probes, and serve through HAProxy', async (context) => {
+  programFor(context, 'haproxy')
+  const authority = new CertificateAuthority('Quorate test')
+  const { cert, key } = authority.issue({ name: 'all machines', hosts: ['127.0.0.1'] })
+  const files = { 'ca.pem': authority.cert, 'cert.pem': cert, 'key.pem': key, 'proxy.pem': `${cert}\n${key}` }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text)
+  const full = await StoreCluster.start()
+  onTestFinished(() => full.close())
+  await full.createStore('orders', { on: ['n1'] })
+  const lease = await full.succeed('POST', '/v1/leases', { ttl: '1h' })
+  await full.succeed('PUT', '/v1/kv/setting', 'on')
+  await Promise.all(full.machines.map(({ name }) => full.kill(name)))
+  const tls = ['--tls', 'require', '--tls-cert', join(directory, 'cert.pem'), '--tls-key', join(directory, 'key.pem')]
+  for (const machine of full.machines) machine.start([...tls, '--space-reserve', '1024GiB', '--store-wait', '1h'])
+  for (const { url } of full.machines)
+    await expect.poll(() => call('GET', `${url}/health?exclude=NOSPACE&stores`)).toMatchObject({ status: 200 })
+  const { bavail, bsize } = statfsSync(full.machines[0].dataDir)
+  context.skip(bavail * bsize >= 2 ** 40, 'this disk has more free space than the largest reserve')
+  for (const { url } of full.machines) expect(await call('GET', `${url}/readyz?stores`)).toMatchObject({ status: 503 })
+
+  const text = readFileSync('scripts/deploy/haproxy.cfg', 'utf8').replace(/# (setenv TLS_DIR) .*/, `$1 ${directory}`)
+  const [, probe] = /httpchk GET (\S+)/.exec(text)
+  for (const { url } of full.machines) expect(await call('GET', url + probe)).toMatchObject({ status: 200 })
+  const url = (await startProxy(context, 'haproxy', text, full.main)).url.replace('http:', 'https:')
+  await using client = new Client({
+    endpoints: url,
+    followAdvertised: false,
+    timeoutMs: 60_000,
+    tls: { ca: authority.cert },
+  })
+  const grpc = new GrpcClient(url, {}, { ca: authority.cert })
+  onTestFinished(() => grpc.close())
+  await expect(grpc.call('KV/Put', { key: bytes('other') })).rejects.toThrow('space exceeded')
+  expect((await client.get('setting')).text()).toBe('on')
+  expect(await client.keepLeaseAlive(lease.id)).toBe(3_600_000)
+  expect((await grpc.call('KV/Range', { key: bytes('setting') })).kvs).toHaveLength(1)
 })
