@@ -1,20 +1,29 @@
 // Packs `quorate` and `quorate-client`, and prints the paths of the two tarballs. Needs an up-to-date dist/.
 // `quorate-client` is assembled in a temporary directory from the same sources. It has no dependencies.
 //
-//   npm run pack:all [-- DIRECTORY]
+//   npm run pack:all [-- [DIRECTORY] [--scope @SCOPE]]
 import { execSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
 import { bundleCommonJs, bundleModules, CLIENT_ENTRY_POINTS, CLIENT_PLUGINS, manifest } from './common.mjs'
 
-const README = `# quorate-client
+const { values, positionals } = parseArgs({ options: { scope: { type: 'string' } }, allowPositionals: true })
+const scope = values.scope?.replace(/^@/, '') ?? ''
+if (!/^(?:[a-z0-9][a-z0-9._-]*)?$/.test(scope)) {
+  console.error(`--scope must be an npm scope such as @acme, not ${values.scope}`)
+  process.exit(2)
+}
+const name = scope === '' ? manifest.name : `@${scope}/${manifest.name}`
+
+const README = `# ${name}-client
 
 The TypeScript client of Quorate, a replicated key-value store. It has no dependencies and no native code.
 
 \`\`\`js
-import { Client } from 'quorate-client'
+import { Client } from '${name}-client'
 
 const client = new Client({ endpoints: 'http://127.0.0.1:7700' })
 await client.put('greeting', 'hello')
@@ -24,16 +33,16 @@ await client.close()
 
 | Import | Same API as |
 |---|---|
-| \`quorate-client\` | \`quorate/client\` |
-| \`quorate-client/keyv\` | \`quorate/keyv\` |
-| \`quorate-client/unstorage\` | \`quorate/unstorage\` |
+| \`${name}-client\` | \`${name}/client\` |
+| \`${name}-client/keyv\` | \`${name}/keyv\` |
+| \`${name}-client/unstorage\` | \`${name}/unstorage\` |
 
-TypeScript projects also need \`@types/node\`. The server, the CLI, the test cluster (\`quorate/testing\`) and the manual
-(\`docs/guides/client.md\`) are in the \`quorate\` package.
+TypeScript projects also need \`@types/node\`. The server, the CLI, the test cluster (\`${name}/testing\`) and the manual
+(\`docs/guides/client.md\`) are in the \`${name}\` package.
 `
 
 const clientManifest = {
-  name: 'quorate-client',
+  name: `${name}-client`,
   version: manifest.version,
   description: 'The client of the Quorate key-value store, without the server.',
   keywords: ['quorate', 'client', 'key-value'],
@@ -56,17 +65,27 @@ const clientManifest = {
   peerDependenciesMeta: { '@types/node': { optional: true } },
 }
 
-const destination = resolve(process.argv[2] ?? '.')
+const destination = resolve(positionals[0] ?? '.')
 mkdirSync(destination, { recursive: true })
-const staging = mkdtempSync(join(tmpdir(), 'quorate-client-'))
+const staging = mkdtempSync(join(tmpdir(), 'quorate-packages-'))
 try {
-  await assembleClient(staging)
-  for (const directory of ['.', staging]) console.log(pack(directory))
+  const [server, client] = [scope === '' ? '.' : join(staging, 'server'), join(staging, 'client')]
+  if (scope !== '') assembleScopedServer(server)
+  await assembleClient(client)
+  for (const directory of [server, client]) console.log(join(destination, pack(directory).filename))
 } finally {
   rmSync(staging, { recursive: true, force: true })
 }
 
+function assembleScopedServer(directory) {
+  for (const { path } of pack('.', '--dry-run').files) cpSync(path, join(directory, path))
+  // The scripts need the sources, which the package omits.
+  const scoped = { ...manifest, name, scripts: undefined }
+  writeFileSync(join(directory, 'package.json'), `${JSON.stringify(scoped, undefined, 2)}\n`)
+}
+
 async function assembleClient(directory) {
+  mkdirSync(directory)
   writeFileSync(join(directory, 'package.json'), `${JSON.stringify(clientManifest, undefined, 2)}\n`)
   writeFileSync(join(directory, 'README.md'), README)
   copyFileSync('LICENSE', join(directory, 'LICENSE'))
@@ -99,10 +118,9 @@ function declarationOf(path) {
   return path.replace(/\.[jt]s$/, '.d.ts')
 }
 
-function pack(directory) {
+function pack(directory, flags = '') {
   // On Windows, only a shell can run npm. The path is in the environment, where it needs no quoting.
   const env = { ...process.env, npm_config_pack_destination: destination }
-  const output = execSync('npm pack --ignore-scripts --json', { cwd: directory, env, encoding: 'utf8' })
-  const [{ filename }] = Object.values(JSON.parse(output))
-  return join(destination, filename)
+  const output = execSync(`npm pack --ignore-scripts --json ${flags}`, { cwd: directory, env, encoding: 'utf8' })
+  return Object.values(JSON.parse(output))[0]
 }
