@@ -168,6 +168,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: [
       'undici',
       'node:async_hooks',
+      'node:buffer',
       'node:dns',
       'node:fs',
       'node:net',
