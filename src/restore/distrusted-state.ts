@@ -12,6 +12,7 @@ import { readSmallFile } from '../storage/small-file.ts'
 import { SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
 import { PointerFile } from '../storage/state-db/disk/pointer-file.ts'
 import { verifyState } from '../storage/state-db/verify.ts'
+import { hasEntry } from '../storage/wal/open-raft-log.ts'
 
 interface DistrustedState {
   readonly path: string
@@ -77,9 +78,7 @@ async function addMissingCurrent(state: string): Promise<void> {
 
 /** A state that has lost its last batches passes every other check. Only the log can place it and complete it. */
 export function checkAgainstLog(log: RaftStorage | undefined, { index, term }: EntryId, path: string): void {
-  const tail = log?.recovered.tail
-  const entry = tail?.prev.index === index ? tail.prev : tail?.entries[index - tail.prev.index - 1]
-  if (entry?.term === term) return
+  if (log !== undefined && hasEntry(log.recovered.tail, { index, term })) return
   throw new DataDirectoryError(
     'INCOMPLETE',
     `the distrusted state in ${path} ends at entry ${index} of term ${term}, which the log does not confirm`,

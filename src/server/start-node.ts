@@ -50,7 +50,7 @@ import { FileMonitor, IncompleteDatabaseError } from '../storage/file-monitor.ts
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { eraseRetired } from '../storage/erase-retired.ts'
 import { openStateStorage, prepareLevelDb, openFileShare, staggeredBufferSize } from '../storage/state-db/index.ts'
-import { openRaftLog } from '../storage/wal/open-raft-log.ts'
+import { hasEntry, openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from '../transport/no-peers.ts'
 import { TcpTransport } from '../transport/tcp-transport.ts'
@@ -369,6 +369,15 @@ async function openStorage(
   // A joining member starts with an empty configuration and receives its state from the leader.
   const configuration = bootstrapConfiguration(joined === undefined ? members : [])
   const { voters } = configuration.confState
+  const logOptions = {
+    fileSystem: monitor.fileSystem,
+    directory: join(groupPath, 'log'),
+    votePath: join(groupPath, 'vote'),
+    memoryBytesMax: Math.min(LIMITS.memoryLogBytesMax, config.logRetainBytes),
+    segmentBytes: config.logSegmentBytes,
+    random: randomBytes,
+    logger,
+  }
   const states = await openStateStorage({
     directory: groupPath,
     initial: { configuration, meta: initialMeta() },
@@ -378,6 +387,12 @@ async function openStorage(
     clock,
     cacheBytesMax: config.cacheBytes,
     mayRepair: members.length > 1,
+    isInLog: async (applied) => {
+      const opened = await openRaftLog({ ...logOptions, keepFrom: applied.index + 1 })
+      const { tail } = opened.recovered
+      await opened.close()
+      return hasEntry(tail, applied)
+    },
     eraseRetired: (index): Promise<void> => eraseRetired(directory, index, states.receivedIndex, logger),
     leveldb: {
       ...staggeredBufferSize(Math.max(0, voters.indexOf(nodeId))),
@@ -388,14 +403,8 @@ async function openStorage(
   })
   closers.push(() => states.current.close())
   const log = await openRaftLog({
-    fileSystem: monitor.fileSystem,
-    directory: join(groupPath, 'log'),
-    votePath: join(groupPath, 'vote'),
+    ...logOptions,
     keepFrom: states.isWaiting ? 'uncommitted' : states.current.meta.index + 1,
-    memoryBytesMax: Math.min(LIMITS.memoryLogBytesMax, config.logRetainBytes),
-    segmentBytes: config.logSegmentBytes,
-    random: randomBytes,
-    logger,
   })
   closers.push(() => log.close())
   const amnesia = await openAmnesiaFlag(nodeFileSystem, join(groupPath, 'amnesia'))

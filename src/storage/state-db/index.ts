@@ -11,6 +11,7 @@ import type { RowDigest } from './disk/rows.ts'
 import type { RecordDigest } from './snapshots/state-check.ts'
 import type { StateDbLimits } from './limits.ts'
 import { openStateDirectory } from './state-storage.ts'
+import type { TornStateOptions } from './torn-state.ts'
 import { keepFilesUnmapped } from './disk/unmapped-files.ts'
 
 export { openFileShare, staggeredBufferSize } from './disk/leveldb-engine.ts'
@@ -30,7 +31,7 @@ const STATE_DEFAULTS: StateDbLimits = {
   partitions: PARTITION_LIMITS,
 }
 
-export interface OpenStateOptions extends Partial<StateDbLimits> {
+export interface OpenStateOptions extends Partial<StateDbLimits>, Pick<TornStateOptions, 'isInLog'> {
   /** `groups/0` of a data directory, which must exist. It contains the `pointer` file and the `state` directory. */
   readonly directory: string
   /** The initial state of a new store; ignored if a state exists. */
@@ -99,6 +100,7 @@ export async function openStateStorage(options: OpenStateOptions): Promise<State
     logger,
     limits,
     mayRepair: options.mayRepair ?? false,
+    isInLog: options.isInLog,
     eraseRetired: options.eraseRetired,
   })
 }

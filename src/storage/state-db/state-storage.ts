@@ -34,9 +34,8 @@ import {
   repeatedCorruptionError,
 } from './disk/distrust.ts'
 import { PointerFile, type StatePointer } from './disk/pointer-file.ts'
-import type { RowDigest } from './disk/rows.ts'
 import { ReceivedState, StateReceiver } from './snapshots/snapshot-receiver.ts'
-import type { RecordDigest } from './snapshots/state-check.ts'
+import { repairedCopy, type TornStateOptions } from './torn-state.ts'
 import type { CopiedState } from './snapshots/snapshot-source.ts'
 import { StateDb } from './state-db.ts'
 import type { StateDbLimits } from './limits.ts'
@@ -51,15 +50,12 @@ const RECEIVERS_MAX = 2
 /** A distrusted state is deleted if less space than this is free while its replacement arrives, or afterwards. */
 const FREE_BYTES_MIN = { whileReceiving: 128 * 1024 * 1024, onceReplaced: 1024 * 1024 * 1024 }
 
-export interface StateStorageOptions {
+export interface StateStorageOptions extends TornStateOptions {
   /** The directory of the pointer file. It must exist. */
   readonly directory: string
   readonly fileSystem: FileSystem
-  readonly store: EngineStore
   /** The initial state of a new store. */
   readonly initial: { readonly configuration: ClusterConfiguration; readonly meta: KvMeta }
-  readonly recordDigest: RecordDigest
-  readonly rowDigest: RowDigest
   readonly clock: Clock
   readonly logger: Logger
   readonly limits: StateDbLimits
@@ -85,7 +81,14 @@ export async function openStateDirectory(options: StateStorageOptions): Promise<
   let pointer: StatePointer | undefined
   try {
     pointer = await findPointer(context)
-    if (pointer.distrusted?.state !== pointer.state) return await openAt(context, pointer)
+    if (pointer.distrusted?.state !== pointer.state) {
+      try {
+        return await openAt(context, pointer)
+      } catch (error) {
+        pointer = await repairIfTorn(context, pointer, error)
+        return await openAt(context, pointer)
+      }
+    }
     if (!mayRepair)
       throw new StateDirectoryError(
         'DISTRUSTED',
@@ -107,6 +110,21 @@ const isCorruption = (error: unknown): error is Error =>
   error instanceof StateCorruptionError ||
   (error instanceof StateDirectoryError && error.code === 'INCOMPLETE') ||
   (error instanceof FileSystemError && error.code === 'ENOENT')
+
+/** Switches to a repaired copy if a torn write explains why the state did not open. Otherwise, throws that error. */
+async function repairIfTorn(
+  { options, pointerFile }: OpenContext,
+  pointer: StatePointer,
+  error: unknown,
+): Promise<StatePointer> {
+  const { store, logger } = options
+  const isDamaged = error instanceof StateCorruptionError && !(await store.isBlank(pointer.state))
+  if (!isDamaged || (await store.isTorn?.(pointer.state)) !== true) throw error
+  logger.warn({}, "a write to LevelDB's manifest was interrupted: repairing and verifying a copy of the state")
+  const next = { ...pointer, state: await repairedCopy(options, pointer) }
+  await pointerFile.write(next)
+  return next
+}
 
 async function findPointer({ options, pointerFile }: OpenContext): Promise<StatePointer> {
   const found = await pointerFile.read()

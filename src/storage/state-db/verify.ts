@@ -3,7 +3,7 @@ import type { KvMeta } from '../../kv/types.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { nodeFileSystem } from '../node-file-system.ts'
 import { EngineLimiter } from './disk/engine-limiter.ts'
-import { scanRows } from './disk/engine.ts'
+import { scanRows, type EngineStore } from './disk/engine.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from './disk/leveldb-engine.ts'
 import { readTrustedMeta, recoverWrites } from './disk/stored-state.ts'
 import { StateCorruptionError } from './format/errors.ts'
@@ -14,8 +14,16 @@ import { checkState, type DigestShares } from './snapshots/state-check.ts'
 const ROWS_PER_CALL = 256
 
 /** Verifies state 1 in `group`. That must be a copy, because opening writes to it. `where` names the original. */
-export async function verifyState(group: string, where: string, shares: DigestShares): Promise<KvMeta> {
-  const engine = await new LevelDbStore(`${group}/state`, nodeFileSystem, LEVELDB_DEFAULTS).open(1, 'existing')
+export const verifyState = (group: string, where: string, shares: DigestShares): Promise<KvMeta> =>
+  verifyStored(new LevelDbStore(`${group}/state`, nodeFileSystem, LEVELDB_DEFAULTS), 1, where, shares)
+
+export async function verifyStored(
+  store: EngineStore,
+  number: number,
+  where: string,
+  shares: DigestShares,
+): Promise<KvMeta> {
+  const engine = await store.open(number, 'existing')
   const limiter = new EngineLimiter()
   try {
     await recoverWrites(engine, limiter, where)

@@ -1,7 +1,7 @@
 // Opens the log: recovers the segments, and reconciles the two copies of term and vote.
 import { assert } from '../../lib/assert.ts'
 import type { Logger } from '../../node/ports.ts'
-import type { HardState, LogIndex } from '../../raft/index.ts'
+import type { EntryId, HardState, LogIndex, LogSlice } from '../../raft/index.ts'
 import { CorruptionError } from '../errors.ts'
 import { directoryOf, type FileSystem } from '../file-system.ts'
 import { readTail } from './log-reader.ts'
@@ -136,4 +136,9 @@ async function repairVoteCopies(opened: {
   const isSame = inLog.term === term && inLog.votedFor === votedFor
   if (!isSame || files.segments.length === 0) await log.append({ hardState, entries: [], snapshot: undefined })
   log.prepareNextSegment()
+}
+
+/** Whether the recovered entries contain this one, or start directly after it. */
+export function hasEntry({ prev, entries }: LogSlice, { index, term }: EntryId): boolean {
+  return (prev.index === index ? prev : entries[index - prev.index - 1])?.term === term
 }

@@ -16,6 +16,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['history'],
     ['limits.ts'],
     ['staging.ts', 'startup-scan.ts', 'verify.ts'],
+    ['torn-state.ts'],
     ['state-db.ts'],
     ['state-storage.ts'],
     ['index.ts'],

@@ -135,7 +135,9 @@ export interface EngineStore {
    * Creates state `to` as a copy of the files of state `from`. Call it inside {@link StateEngine.withoutWrites}. With
    * hard links, it takes little time and space regardless of size. The copy is not durable.
    */
-  copy(from: number, to: number): Promise<void>
+  copy(from: number, to: number, mode?: 'repairing'): Promise<void>
+  /** Whether a power failure has torn a write to this closed state. A `repairing` copy omits that write. */
+  isTorn?(number: number): Promise<boolean>
   /** Syncs the directories of a complete, closed state. */
   sync(number: number): Promise<void>
   /** Moves a distrusted state out of the list, with the reason. Does nothing if another one is already set aside. */

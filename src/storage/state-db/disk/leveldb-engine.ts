@@ -20,11 +20,13 @@ import {
   type StateEngine,
 } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
-import { copyDatabase } from './leveldb-copy.ts'
+import { copyDatabase, copyRepaired } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
+import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { currentManifest } from './leveldb-manifest.ts'
 import { FIRST_PARTITION, PartitionedEngine, type PartitionStore } from './partitioned-engine.ts'
 import { ReopeningEngine } from './reopening-engine.ts'
+import { hasTornManifest } from './torn-manifest.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -293,13 +295,13 @@ class LevelDbPartitions implements PartitionStore {
   }
 
   /** Copies all partitions into the `records` directory of another state. */
-  async copy(where: string): Promise<void> {
+  async copy(where: string, copy: typeof copyRepaired): Promise<void> {
     const folder = `${where}/records`
     await this.#fileSystem.makeDirectory(folder)
     for (const name of await this.list()) {
       const copied = `${folder}/${folderOf(name)}`
       await this.#fileSystem.makeDirectory(copied)
-      if (hasDatabase(name)) await copyDatabase(this.#pathOf(name), copied)
+      if (hasDatabase(name)) await copy(this.#pathOf(name), copied)
     }
   }
 
@@ -371,11 +373,16 @@ export class LevelDbStore implements EngineStore {
     return await PartitionedEngine.open(this.#partitionsOf(number), mode, openMain)
   }
 
-  async copy(from: number, to: number): Promise<void> {
+  isTorn(number: number): Promise<boolean> {
+    return hasTornManifest(this.describe(number))
+  }
+
+  async copy(from: number, to: number, mode?: 'repairing'): Promise<void> {
+    const copy = mode === 'repairing' ? copyRepaired : copyDatabase
     const where = this.describe(to)
     await this.#fileSystem.makeDirectory(where)
-    await this.#partitionsOf(from).copy(where)
-    await copyDatabase(this.describe(from), where)
+    await this.#partitionsOf(from).copy(where, copy)
+    await copy(this.describe(from), where)
     if ((await this.#fileSystem.stat(`${this.describe(from)}/${LARGE_BLOCKS_MARKER}`)) !== undefined)
       await this.#fileSystem.makeDirectory(`${where}/${LARGE_BLOCKS_MARKER}`)
   }
@@ -435,6 +442,7 @@ export async function openDatabase(
   mode: 'existing' | 'new',
   { onOpen, ...options }: DatabaseOptions,
 ): Promise<Engine> {
+  if (mode === 'existing') await keepLogs(where)
   // The object is a ClassicLevel, but the types of `level` omit some of its methods.
   const db = new Level<Buffer, Buffer>(where, {
     keyEncoding: 'buffer',
@@ -442,7 +450,11 @@ export async function openDatabase(
   }) as unknown as Database
   try {
     await db.open({ ...options, createIfMissing: mode === 'new', errorIfExists: mode === 'new' })
+    const ignored = await releaseLogs(where)
+    if (ignored !== undefined) throw new Error(`${ignored}. Nothing was lost; check the disk and start again`)
   } catch (error) {
+    await db.close()
+    if (mode === 'existing') await releaseLogs(where)
     throw await openError(where, error)
   }
   return new LevelDbEngine(db, where, onOpen?.(where))

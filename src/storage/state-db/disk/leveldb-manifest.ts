@@ -10,6 +10,13 @@ export interface ManifestVersion {
   readonly edits: Buffer
   /** Maps SSTable names to their sizes in bytes. */
   readonly tables: ReadonlyMap<string, number>
+  /** The oldest log that the tables do not include. */
+  readonly logNumber: number
+}
+
+interface ManifestFiles {
+  readonly tables: Map<string, number>
+  logNumber: number
 }
 
 /** The file name of the manifest in use. */
@@ -18,16 +25,19 @@ export const currentManifest = async (where: string): Promise<string> =>
 
 export async function readVersion(where: string): Promise<ManifestVersion> {
   const manifest = await currentManifest(where)
-  const edits = await fs.readFile(`${where}/${manifest}`)
-  const tables = new Map<string, number>()
-  applyEdits(edits, 0, tables)
-  return { manifest, edits, tables }
+  return versionOf(manifest, await fs.readFile(`${where}/${manifest}`))
+}
+
+export function versionOf(manifest: string, edits: Buffer): ManifestVersion {
+  const files: ManifestFiles = { tables: new Map(), logNumber: 0 }
+  applyEdits(edits, 0, files)
+  return { manifest, edits, ...files }
 }
 
 /** Follows the manifest of an open database. It grows with every compaction, so each part is read only once. */
 export class ManifestReader {
   readonly #path: string
-  readonly #tables = new Map<string, number>()
+  readonly #files: ManifestFiles = { tables: new Map(), logNumber: 0 }
   /** The end of the last complete record that was read. */
   #offset = 0
 
@@ -38,32 +48,35 @@ export class ManifestReader {
   /** Returns the SSTables of the latest version. The next call updates the same map. */
   async readTables(): Promise<ReadonlyMap<string, number>> {
     const { size } = await fs.stat(this.#path)
-    if (size <= this.#offset) return this.#tables
+    if (size <= this.#offset) return this.#files.tables
     const file = await fs.open(this.#path)
     try {
       const added = Buffer.alloc(size - this.#offset)
       const { bytesRead } = await file.read(added, 0, added.length, this.#offset)
-      this.#offset += applyEdits(added.subarray(0, bytesRead), this.#offset, this.#tables)
+      this.#offset += applyEdits(added.subarray(0, bytesRead), this.#offset, this.#files)
     } finally {
       await file.close()
     }
-    return this.#tables
+    return this.#files.tables
   }
 }
 
-const tableName = (number: number): string => `${String(number).padStart(6, '0')}.ldb`
+export const fileName = (number: number, type: 'ldb' | 'log'): string => `${String(number).padStart(6, '0')}.${type}`
 
 const BLOCK_BYTES = 32 * 1024
-const HEADER_BYTES = 7
-/** Fragment types: a complete record, and the last fragment of a longer one. */
-const FULL = 1
-const LAST = 4
+export const HEADER_BYTES = 7
+/** Fragment types: a complete record, and the first and last fragments of a longer one. */
+export const FRAGMENT = { full: 1, first: 2, last: 4 } as const
 
 /**
  * Reassembles log records from their fragments, and yields each with the position of its end in `bytes`. Ignores an
  * incomplete record at the end. `offset` is the position of `bytes` in the file.
  */
-function* logRecords(bytes: Buffer, offset: number): Generator<readonly [record: Buffer, end: number]> {
+export function* logRecords(
+  bytes: Buffer,
+  offset: number,
+  isIntact?: (at: number) => boolean,
+): Generator<readonly [record: Buffer, end: number]> {
   let parts: Buffer[] = []
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const left = BLOCK_BYTES - ((offset + at) % BLOCK_BYTES)
@@ -72,10 +85,10 @@ function* logRecords(bytes: Buffer, offset: number): Generator<readonly [record:
       continue
     }
     const end = at + HEADER_BYTES + bytes.readUInt16LE(at + 4)
-    if (end > bytes.length) return
+    if (end > bytes.length || isIntact?.(at) === false) return
     parts.push(bytes.subarray(at + HEADER_BYTES, end))
     const type = bytes[at + 6]
-    if (type === FULL || type === LAST) {
+    if (type === FRAGMENT.full || type === FRAGMENT.last) {
       yield [Buffer.concat(parts), end]
       parts = []
     }
@@ -94,24 +107,25 @@ const TAG = {
   lastLog: 9,
 } as const
 
-/** Applies the part of a manifest that starts at `offset` to `tables`. Returns the number of bytes that it used. */
-function applyEdits(bytes: Buffer, offset: number, tables: Map<string, number>): number {
+/** Applies the part of a manifest that starts at `offset` to `files`. Returns the number of bytes that it used. */
+function applyEdits(bytes: Buffer, offset: number, files: ManifestFiles): number {
   let used = 0
   for (const [edit, end] of logRecords(bytes, offset)) {
     const reader = new ByteReader(edit)
-    while (reader.remaining > 0) readChange(reader, tables)
+    while (reader.remaining > 0) readChange(reader, files)
     used = end
   }
   return used
 }
 
-function readChange(reader: ByteReader, tables: Map<string, number>): void {
+function readChange(reader: ByteReader, files: ManifestFiles): void {
   const skip = (): void => void reader.bytes(reader.varint())
   const tag = reader.varint()
   switch (tag) {
     case TAG.comparator:
       return skip()
     case TAG.log:
+      return void (files.logNumber = reader.varint())
     case TAG.lastLog:
     case TAG.nextFile:
     case TAG.lastSequence:
@@ -121,10 +135,10 @@ function readChange(reader: ByteReader, tables: Map<string, number>): void {
       return skip()
     case TAG.removed:
       reader.varint()
-      return void tables.delete(tableName(reader.varint()))
+      return void files.tables.delete(fileName(reader.varint(), 'ldb'))
     case TAG.added:
       reader.varint()
-      tables.set(tableName(reader.varint()), reader.varint())
+      files.tables.set(fileName(reader.varint(), 'ldb'), reader.varint())
       skip()
       return skip()
     default:

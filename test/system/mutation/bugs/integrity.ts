@@ -94,7 +94,9 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S10f',
     what: 'a distrusted state is not checked against the log',
-    patches: [src('restore/distrusted-state.ts', 'entry?.term === term', 'entry !== null')],
+    patches: [
+      src('restore/distrusted-state.ts', 'log !== undefined && hasEntry(log.recovered.tail, { index, term })', 'true'),
+    ],
     ...onDisk(RESTORED, 'another term'),
   },
   {

@@ -15,6 +15,7 @@ const SNAPSHOT = 'test/storage/state-db/snapshot.test.ts'
 const COUNTS = 'test/storage/state-db/applied-counts.isolated.test.ts'
 const INDEX = 'test/storage/state-db/pointer-index.quick.test.ts'
 const RACES = 'test/storage/state-db/index-races.test.ts'
+const OPENING = 'test/storage/state-db/opening.test.ts'
 const MONITOR = 'test/storage/file-monitor.test.ts'
 const REAL_FILES = 'it has no real files and no LevelDB'
 const SWEEP = 'test/system/crash-sweep/sweep.test.ts'
@@ -341,6 +342,54 @@ export const STORAGE_BUGS: readonly Bug[] = [
     patches: [state('disk/leveldb-engine.ts', '(await currentManifest(where)) === UNSYNCED_MANIFEST', 'false')],
     suites: ['test/storage/state-db/engine.quick.test.ts'],
     narrowedTo: 'power failure',
+    beyondSimulation: REAL_FILES,
+  },
+  {
+    id: 'D30a',
+    what: 'a log that LevelDB could not read is deleted',
+    patches: [state('disk/leveldb-logs.ts', 'ignored !== undefined && wasNeeded', 'false')],
+    suites: [OPENING],
+    narrowedTo: 'cannot be',
+    beyondSimulation: REAL_FILES,
+  },
+  {
+    id: 'D30b',
+    what: 'an obsolete log of LevelDB is replayed after a failed read',
+    patches: [state('disk/leveldb-logs.ts', ' && wasNeeded', '')],
+    suites: [OPENING],
+    narrowedTo: 'obsolete',
+    beyondSimulation: REAL_FILES,
+  },
+  {
+    id: 'D31a',
+    what: 'damage in the middle of a manifest is repaired as a torn end',
+    patches: [state('disk/torn-manifest.ts', ' && !hasRecordFrom(bytes, end + HEADER_BYTES)', '')],
+    suites: [OPENING],
+    narrowedTo: 'intact record follows',
+    beyondSimulation: REAL_FILES,
+  },
+  {
+    id: 'D31b',
+    what: 'a durable record of a manifest is removed as torn',
+    patches: [state('disk/torn-manifest.ts', 'hasFiles && ', '')],
+    suites: [OPENING],
+    narrowedTo: 'was durable',
+    beyondSimulation: REAL_FILES,
+  },
+  {
+    id: 'D31c',
+    what: 'a repaired state is not verified',
+    patches: [state('torn-state.ts', 'await verifyStored(store, copy, where, options)', '{ index: 2, term: 1 }')],
+    suites: [OPENING],
+    narrowedTo: 'damaged too',
+    beyondSimulation: REAL_FILES,
+  },
+  {
+    id: 'D31d',
+    what: 'a repaired state is not compared with the Raft log',
+    patches: [state('torn-state.ts', '(await isInLog?.(applied)) === false', 'false')],
+    suites: [OPENING],
+    narrowedTo: 'Raft log',
     beyondSimulation: REAL_FILES,
   },
 ]

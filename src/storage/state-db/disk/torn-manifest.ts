@@ -1,0 +1,57 @@
+// Recognises a manifest whose last record was torn by a power failure. LevelDB accepts a record that is too short, but
+// rejects one whose sectors were only partly written. It deletes files only after the record is durable, so the
+// previous version of the database is still complete.
+import { promises as fs } from 'node:fs'
+import { resolve } from 'node:path'
+import { StateCorruptionError } from '../format/errors.ts'
+import {
+  currentManifest,
+  fileName,
+  FRAGMENT,
+  HEADER_BYTES,
+  logRecords,
+  versionOf,
+  type ManifestVersion,
+} from './leveldb-manifest.ts'
+
+/** Whether any database of the state in `where` has a torn manifest. Throws if one is damaged in any other way. */
+export async function hasTornManifest(where: string): Promise<boolean> {
+  const names = await fs.readdir(where, { recursive: true })
+  const databases = names.flatMap((name) => /^(?:records.\d+-\d+.)?(?=CURRENT$)/.exec(name) ?? [])
+  const versions = await Promise.all(databases.map((name) => readIntactVersion(resolve(where, name))))
+  return versions.some(({ isTorn }) => isTorn)
+}
+
+/** Reads the version before a torn end, if the manifest has one. Throws if it is damaged in any other way. */
+export async function readIntactVersion(where: string): Promise<ManifestVersion & { readonly isTorn: boolean }> {
+  const manifest = await currentManifest(where)
+  const names = new Set(await fs.readdir(where))
+  if (!names.has(manifest)) throw new StateCorruptionError(where, 'the manifest that CURRENT names is missing')
+  const bytes = await fs.readFile(`${where}/${manifest}`)
+  let end = 0
+  for (const [, recordEnd] of logRecords(bytes, 0, (at) => isIntact(bytes, at))) end = recordEnd
+  const version = { ...versionOf(manifest, bytes.subarray(0, end)), isTorn: end < bytes.length }
+  if (!version.isTorn) return version
+  const hasFiles = [fileName(version.logNumber, 'log'), ...version.tables.keys()].every((name) => names.has(name))
+  if (hasFiles && !hasRecordFrom(bytes, end + HEADER_BYTES)) return version
+  throw new StateCorruptionError(where, `${manifest} is corrupt after byte ${end}`)
+}
+
+/** A record is written only after the previous one is durable. Lengths may be damaged, so every byte is tried. */
+function hasRecordFrom(bytes: Buffer, from: number): boolean {
+  for (let at = from; at + HEADER_BYTES <= bytes.length; at++) {
+    const type = bytes[at + HEADER_BYTES - 1]
+    if ((type === FRAGMENT.full || type === FRAGMENT.first) && isIntact(bytes, at)) return true
+  }
+  return false
+}
+
+/** A fragment starts with the masked CRC-32C of its type and data (LevelDB's util/crc32c.h). */
+function isIntact(bytes: Buffer, at: number): boolean {
+  let crc = -1
+  for (const byte of bytes.subarray(at + HEADER_BYTES - 1, at + HEADER_BYTES + bytes.readUInt16LE(at + 4))) {
+    crc ^= byte
+    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0x82f63b78 & -(crc & 1))
+  }
+  return (((~crc >>> 15) | (~crc << 17)) + 0xa282ead8) >>> 0 === bytes.readUInt32LE(at)
+}
