@@ -1,6 +1,6 @@
 // Detection of the memory limit, with simulated cgroup files.
 import { expect, it } from 'vitest'
-import { containerLimit } from '../../src/platform/memory.ts'
+import { containerLimit, usesGlibc } from '../../src/platform/memory.ts'
 
 const [LOW, HIGH] = [2 ** 27, 2 ** 29]
 const V1 = '5:cpu:/other\n4:memory:/a/b\n0::/\n'
@@ -26,4 +26,13 @@ it.each([
   const read = (path) =>
     path === '/proc/self/cgroup' ? membership : `${files[path.replace('/sys/fs/cgroup/', '')] ?? ''}\n`
   expect(containerLimit(read)).toBe(expected)
+})
+
+it.each([
+  ['/usr/lib/x86_64-linux-gnu/libc.so.6', true],
+  ['/usr/lib64/libc-2.28.so', true],
+  ['/lib/ld-musl-x86_64.so.1', false],
+  ['/usr/lib/x86_64-linux-musl/libc.so', false],
+])('a process that maps %s uses glibc: %s', (library, expected) => {
+  expect(usesGlibc(() => `7f00-7f26 r--p 00000000 fe:01 1234 ${library}\n`)).toBe(expected)
 })
