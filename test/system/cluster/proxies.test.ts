@@ -221,3 +221,44 @@ it('nodes that require HTTPS and have full disks pass their probes, and serve th
   expect(await client.keepLeaseAlive(lease.id)).toBe(3_600_000)
   expect((await grpc.call('KV/Range', { key: bytes('setting') })).kvs).toHaveLength(1)
 })
+
+it('transactions, locks and elections work through an nginx that weakens ETags and rejects %2F', async (context) => {
+  const inner = `127.0.0.1:${nextPort++}`
+  const proxy = await startProxy(
+    context,
+    'nginx',
+    `proxy_http_version 1.1; proxy_buffering off;
+    server {
+      listen 7700; gunzip on;
+      if ($request_uri ~* "^[^?]*%2F") { return 404; }
+      location / { proxy_pass http://${inner}/; proxy_set_header Accept-Encoding gzip; }
+    }
+    server {
+      listen ${inner}; gzip on; gzip_types application/json; gzip_min_length 0;
+      location / { proxy_pass http://10.0.0.1:7700; }
+    }`,
+  )
+  const { client } = clientsOf(proxy)
+  const { revision } = await client.putJson('stock', 10)
+  expect((await fetch(`${proxy.url}/v1/kv/stock`)).headers.get('etag')).toBe(`W/"${revision}"`)
+  await client.transaction(async (tx) => tx.putJson('stock', (await tx.getJson('stock')) - 1))
+  expect(await client.get('stock', { revision })).toMatchObject({ revision })
+  await using sessionless = new Client({
+    endpoints: proxy.url,
+    followAdvertised: false,
+    sessions: false,
+    timeoutMs: 60_000,
+  })
+  expect((await sessionless.put('stock', '', { prev: true })).previous.text()).toBe('9')
+
+  for (const name of ['invoices/42', 'users/zoë@example.org/a b', 'jobs/']) {
+    const lock = await client.lock(name)
+    const waiting = client.withLock(name, () => 'acquired')
+    await expect.poll(() => client.lockInfo(name)).toMatchObject({ queue: [{}] })
+    await sessionless.put('fenced', '', { fence: lock })
+    await lock.release()
+    expect(await waiting).toBe('acquired')
+    await client.election(name).campaign('me')
+    expect((await client.election(name).leader()).text()).toBe('me')
+  }
+})
