@@ -1,7 +1,7 @@
 // Helpers for state database tests: a minimal state machine, fixtures for both engines, and a real clock.
 import { cpSync, promises as fs, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { assert, present } from '../../../src/lib/assert.ts'
 import { Hasher64, ZERO_HASH, addHash, subtractHash, type Hash64 } from '../../../src/lib/hash.ts'
@@ -269,7 +269,7 @@ export async function mergedFiles(directory: string): Promise<readonly string[]>
   return files()
 }
 
-const isWanted = (source: string): boolean => !source.endsWith('/LOCK')
+const isWanted = (source: string): boolean => basename(source) !== 'LOCK'
 
 /**
  * Copies an open database as a crash would leave it. The copy is synchronous, so that no further part of a batch can
@@ -281,7 +281,7 @@ async function copyDirectory(from: string, to: string): Promise<void> {
   for (;;) {
     try {
       const before = fingerprint(from)
-      cpSync(from, to, { recursive: true, filter: (source) => isWanted(source) && !source.endsWith('/records') })
+      cpSync(from, to, { recursive: true, filter: (source) => isWanted(source) && basename(source) !== 'records' })
       for (const name of readdirSync(`${from}/state`)) {
         const records = `state/${name}/records`
         cpSync(`${from}/${records}`, `${to}/${records}`, { recursive: true, filter: isWanted })
