@@ -92,6 +92,22 @@ describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
     await expectIntact()
   })
 
+  test.each([false, true])('keeps the order of two logs if LOG is lost (new manifest: %s)', async (isOpened) => {
+    const saved = `${fixture.directory}/saved`
+    fs.cpSync(where(), saved, { recursive: true })
+    await write('newer')
+    // As during a flush, the manifest needs two logs.
+    for (const [name] of contentOf(where())) if (!name.endsWith('.log')) fs.rmSync(`${where()}/${name}`)
+    for (const [name] of contentOf(saved)) fs.copyFileSync(`${saved}/${name}`, `${where()}/${name}`)
+    await keepLogs(where())
+    if (isOpened) {
+      makeUnreadable(fileIn(where(), /\.log$/), '.')
+      await openPlainly(where())
+    }
+    fs.writeFileSync(`${where()}/LOG`, '')
+    await expectIntact({}, 'newer')
+  })
+
   test('does not replay an obsolete log after a failed read', async () => {
     const obsolete = fileIn(where(), /\.log$/)
     const bytes = fs.readFileSync(obsolete)
@@ -141,6 +157,11 @@ describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
     await tear((record) => Buffer.concat([Buffer.from(record).fill(0, 9), record]))
     await expectRejected('STATE_CORRUPTION')
     await expect(peekState(fixture.directory, `${fixture.directory}/peek`)).rejects.toThrow('is corrupt after byte')
+  })
+
+  test('is not opened if a damaged length hides the rest of its manifest', async () => {
+    await tear((record) => Buffer.concat([Buffer.from(record).fill(0x40, 5, 6), record]))
+    await expectRejected('STATE_CORRUPTION')
   })
 
   test('is not repaired if the record was durable, and LevelDB has deleted the log', async () => {

@@ -8,34 +8,47 @@ import { linkOrCopy, syncFile } from '../../../platform/files.ts'
 import { readWholeFile } from '../../file-system.ts'
 import { nodeFileSystem } from '../../node-file-system.ts'
 import { fileName } from './leveldb-manifest.ts'
+import { readIntactVersion } from './torn-manifest.ts'
 
 const KEPT = '.kept'
 
-/** Call before opening. It first completes what an interrupted opening has left. */
+/**
+ * Call before opening. It first completes what an interrupted opening has left. Throws if the manifest is corrupt,
+ * because LevelDB takes some damage for its end, and would delete all later tables.
+ */
 export async function keepLogs(where: string): Promise<void> {
+  if ((await nodeFileSystem.stat(`${where}/CURRENT`)) === undefined) return
   await releaseLogs(where)
+  const { logNumber } = await readIntactVersion(where)
+  // An older log is obsolete. Replaying it would override later writes.
   for (const name of await fs.readdir(where))
-    if (name.endsWith('.log')) await linkOrCopy(`${where}/${name}`, `${where}/${name}${KEPT}`)
+    if (name.endsWith('.log') && parseInt(name) >= logNumber)
+      await linkOrCopy(`${where}/${name}`, `${where}/${name}${KEPT}`)
 }
 
-/** Call after opening. Returns the error that LevelDB has ignored, if any. The database must then not be used. */
+/** Call after opening. Returns the reason if LevelDB may have skipped a log. The database must then not be used. */
 export async function releaseLogs(where: string): Promise<string | undefined> {
   const names = await fs.readdir(where)
   const kept = names.filter((name) => name.endsWith(`.log${KEPT}`)).sort((a, b) => parseInt(a) - parseInt(b))
   if (kept.length === 0) return undefined
-  const report = (await readWholeFile(nodeFileSystem, `${where}/LOG`))?.toString() ?? ''
-  const ignored = /ignoring error.*?(IO error: .*)/i.exec(report)?.[1]
+  const failure = await findReplayFailure(where)
+  // Unless LevelDB has switched to a new manifest, it will replay the original logs.
+  const mustRestore = failure !== undefined && (await readIntactVersion(where)).logNumber > parseInt(kept[0]!)
   let lastNumber = names.reduce((last, name) => Math.max(last, parseInt(name) || 0), 0)
   for (const name of kept) {
-    const [path, log] = [`${where}/${name}`, name.slice(0, -KEPT.length)]
-    // Any other log was already obsolete, and would override later writes.
-    const wasNeeded = report.includes(log) || new RegExp(`Recovering log #${parseInt(log)}\\b`).test(report)
-    if (ignored !== undefined && wasNeeded) {
+    const path = `${where}/${name}`
+    if (mustRestore) {
       await syncFile(path)
-      await fs.rm(`${where}/${log}`, { force: true })
       await fs.rename(path, `${where}/${fileName(++lastNumber, 'log')}`)
-      await nodeFileSystem.syncDirectory(where)
     } else await fs.rm(path)
+    await nodeFileSystem.syncDirectory(where)
   }
-  return ignored
+  return failure
+}
+
+/** Every opening starts a new LOG, and ends by deleting the previous manifest, which has file type 3. */
+async function findReplayFailure(where: string): Promise<string | undefined> {
+  const report = (await readWholeFile(nodeFileSystem, `${where}/LOG`))?.toString() ?? ''
+  if (!report.includes('Delete type=3')) return `${where}/LOG could not be written`
+  return /ignoring error.*?(IO error: .*)/i.exec(report)?.[1]
 }

@@ -46,12 +46,16 @@ function hasRecordFrom(bytes: Buffer, from: number): boolean {
   return false
 }
 
+const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0x82f63b78 & -(crc & 1))
+  return crc
+})
+
 /** A fragment starts with the masked CRC-32C of its type and data (LevelDB's util/crc32c.h). */
 function isIntact(bytes: Buffer, at: number): boolean {
   let crc = -1
-  for (const byte of bytes.subarray(at + HEADER_BYTES - 1, at + HEADER_BYTES + bytes.readUInt16LE(at + 4))) {
-    crc ^= byte
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0x82f63b78 & -(crc & 1))
-  }
+  const end = Math.min(bytes.length, at + HEADER_BYTES + bytes.readUInt16LE(at + 4))
+  for (let next = at + HEADER_BYTES - 1; next < end; next++) crc = (crc >>> 8) ^ CRC_TABLE[(crc ^ bytes[next]!) & 255]!
   return (((~crc >>> 15) | (~crc << 17)) + 0xa282ead8) >>> 0 === bytes.readUInt32LE(at)
 }

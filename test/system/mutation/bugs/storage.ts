@@ -347,7 +347,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D30a',
     what: 'a log that LevelDB could not read is deleted',
-    patches: [state('disk/leveldb-logs.ts', 'ignored !== undefined && wasNeeded', 'false')],
+    patches: [state('disk/leveldb-logs.ts', 'if (mustRestore)', 'if (false)')],
     suites: [OPENING],
     narrowedTo: 'cannot be',
     beyondSimulation: REAL_FILES,
@@ -355,7 +355,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D30b',
     what: 'an obsolete log of LevelDB is replayed after a failed read',
-    patches: [state('disk/leveldb-logs.ts', ' && wasNeeded', '')],
+    patches: [state('disk/leveldb-logs.ts', ' && parseInt(name) >= logNumber', '')],
     suites: [OPENING],
     narrowedTo: 'obsolete',
     beyondSimulation: REAL_FILES,
