@@ -82,6 +82,19 @@ describe('a fast-path response', () => {
     ['of a content encoding', [put('a', 'x', `${HOST}Content-Encoding: gzip\r\n`)]],
     ['of a large value', [put('a', 'v'.repeat(1_000_000)), get('a'), get('b')]],
     ['of a value that is too large', [put('a', 'v'.repeat(3_000_000)), get('a')]],
+    [
+      'of other reads',
+      [
+        '/version',
+        '/v1/kv?keysOnly',
+        '/v1/kv?countOnly',
+        '/v1/locks/a',
+        '/v1/leases',
+        '/v1/txn',
+        '/v1/%zz',
+        '/v1/',
+      ].map((path) => `GET ${path} HTTP/1.1\r\n${HOST}\r\n`),
+    ],
     ['of a last request', [get('a', `${HOST}Connection: close\r\n`)]],
     ['of a batch of another type', [batch(BATCH, '', HOST, 'application/json')]],
     ['of a batch with another query or method', [batch(BATCH, '?wait=1s'), `GET /v1/batch HTTP/1.1\r\n${HOST}\r\n`]],
@@ -162,7 +175,7 @@ describe('Node’s server takes over', () => {
     ['an upgrade', get('a', `${HOST}Upgrade: h2c\r\n`), 404],
     ['a GET with a body', `${get('a', `${HOST}Content-Length: 1\r\n`)}x`, 404],
     ['another method', `OPTIONS /v1/kv/a HTTP/1.1\r\n${HOST}\r\n`, 204],
-    ['another path', `GET /v1/status HTTP/1.1\r\n${HOST}\r\n`, 200],
+    ['another path', `GET /livez HTTP/1.1\r\n${HOST}\r\n`, 200],
   ])('for %s', async (_what, request, status) => {
     const { connect, byNode } = await fastPathApp()
     const connection = await connect()

@@ -77,6 +77,15 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     expect(statusesIn(await waiting.closed()).join(' ')).toMatch(/^(100 )+200$/)
   })
 
+  it('drops a slow listing whose client has gone', async () => {
+    const { connection, peer } = await open()
+    connection.socket.end(text('GET /v1/kv?minRevision=1000&timeout=60s'))
+    await eventually(() => connection.socket.bytesRead > 0).toBe(true)
+    expect([peer.writable, peer.bytesWritten % 'HTTP/1.1 100 Continue\r\n\r\n'.length]).toEqual([true, 0])
+    connection.socket.destroy()
+    await eventually(() => peer.destroyed).toBe(true)
+  })
+
   it('drops pipelined requests whose client has gone', async () => {
     const { connection, node, peer } = await open()
     node.isHolding = true

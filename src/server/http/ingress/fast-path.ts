@@ -1,4 +1,4 @@
-// The fast path serves single-key requests, batches and watches directly on the socket, bypassing Node's HTTP server
+// The fast path serves single-key requests, batches and API reads directly on the socket, bypassing Node's HTTP server
 // (docs/internals/decisions/fast-lane.md). It only frames requests; the dispatcher and the handlers are the same as for
 // Fastify.
 // Any other route, and any unusual framing, moves the connection to Node's server permanently. HTTP/2 connections go to
@@ -10,9 +10,10 @@ import type { ClientConnections, TrackedConnection } from '../connections/connec
 import { closeLingering } from '../connections/lingering-close.ts'
 import type { BodyStream } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import { KEY_ROUTE } from '../parsing/target.ts'
 import type { ProtocolErrors } from '../responses/protocol-errors.ts'
 import type { Dispatcher } from './dispatcher.ts'
-import { monitorPaused } from './half-close.ts'
+import { monitorPaused, probe } from './half-close.ts'
 import { parseRequestHead, type RequestHead } from './request-head.ts'
 import { SocketBody } from './socket-body.ts'
 import { SocketReply, type ReplyOwner } from './socket-reply.ts'
@@ -179,7 +180,10 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
 
   // ----------------------------------------------------------------------------------------------------- socket events
 
-  /** The client has half-closed the connection. A complete request still gets its response, except a long poll. */
+  /**
+   * The client has half-closed the connection. A complete request still gets its response, except a long poll. A read
+   * of more than one key may run for minutes, so it continues only while the client is still there.
+   */
   readonly #onEnd = (): void => {
     this.#isHalfClosed = true
     this.#isEnding = true
@@ -187,6 +191,8 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
       if (this.#abandonRequest()) this.#options.protocolErrors.onTruncatedRequest(this.socket)
     } else if (this.#isLongPoll) this.socket.destroy()
     else if (this.#reply === undefined) this.socket.end()
+    else if (this.#reply.request.method === 'GET' && this.#reply.request.route !== KEY_ROUTE)
+      probe(this.socket, () => this.#reply)
   }
 
   #watchBody(body: SocketBody): void {

@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { RequestHeaders } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { KEY_ROUTE } from '../parsing/target.ts'
+import { routeOf } from '../routes.ts'
 
 export interface RequestHead {
   readonly method: string
@@ -25,9 +26,8 @@ interface HeaderFields {
 
 const HEAD_END = Buffer.from('\r\n\r\n')
 const REQUEST_LINE = /^(?:GET|HEAD|PUT|POST|DELETE) \/v1\/(?:kv(?:64)?\/[!-~]*|batch(?:\?[!-~]*)?) HTTP\/1\.1\r\n/
-/** The client of a store sends this on each new connection, which must stay on the fast path. */
-const IDENTITY_LINE = 'HEAD /version HTTP/1.1\r\n'
-const WATCH_LINE = /^GET \/v1\/watch(?:\?[!-~]*)? HTTP\/1\.1\r\n/
+/** The client sends these on the same connections as its batches, which must stay on the fast path. */
+const READ_LINE = /^(?:GET \/(?:v1\/[!-~]*|version|metrics)|HEAD \/version) HTTP\/1\.1\r\n/
 const VERSION_LENGTH = ' HTTP/1.1'.length
 /** RFC 9110, section 5: a name is a token, and a value has no control characters except tabs. */
 const HEADER_LINES = /^(?:[\w!#$%&'*+.^`|~-]+:[\t\x20-\x7e\x80-\xff]*\r\n)+$/
@@ -46,7 +46,8 @@ export function parseRequestHead(bytes: Buffer, previous: RequestHead | undefine
   const length = end + HEAD_END.length
   if (end === -1 || length > HTTP_LIMITS.headerBytesMax) return undefined
   const head = bytes.toString('latin1', 0, end + 2)
-  if (!REQUEST_LINE.test(head) && !head.startsWith(IDENTITY_LINE) && !WATCH_LINE.test(head)) return undefined
+  const isKeyOrBatch = REQUEST_LINE.test(head)
+  if (!isKeyOrBatch && !READ_LINE.test(head)) return undefined
   const lineEnd = head.indexOf('\r')
   const text = head.slice(lineEnd + 2)
   const fields = text === previous?.fields.text ? previous.fields : parseFields(text)
@@ -55,14 +56,8 @@ export function parseRequestHead(bytes: Buffer, previous: RequestHead | undefine
   // The handlers of these methods do not wait for a body.
   if (fields.bodyLength > 0 && (method === 'GET' || method === 'HEAD')) return undefined
   const target = head.slice(method.length + 1, lineEnd - VERSION_LENGTH)
-  return { method, target, route: routeOfTarget(target), fields, length }
-}
-
-/** The first letter after `/v1/` tells the routes of the fast path apart. */
-function routeOfTarget(target: string): string {
-  const letter = target['/v1/'.length]
-  if (letter === 'k') return KEY_ROUTE
-  return letter === 'b' ? '/v1/batch' : letter === 'w' ? '/v1/watch' : '/version'
+  const route = !isKeyOrBatch ? routeOf(target) : target['/v1/'.length] === 'k' ? KEY_ROUTE : '/v1/batch'
+  return { method, target, route, fields, length }
 }
 
 /** Returns a constant, which later comparisons and lookups handle faster than a slice of the request. */
