@@ -182,7 +182,7 @@ test('a name that moves away from a silent address is resolved again', async () 
   await inParallel(client)
   relays[0].state = 'silent'
   name.relays = [relays[1]]
-  await expect(client.version(undefined, { timeoutMs: 500 })).rejects.toMatchObject({ code: 'TIMEOUT' })
+  await expect(client.version(undefined, { timeoutMs: 250 })).rejects.toMatchObject({ code: 'TIMEOUT' })
   await client.version()
 })
 
@@ -191,7 +191,7 @@ test('idle connections to an IP address are replaced when one of them is silent'
   const client = open({ endpoints: url.replace(NAME, relays[0].address) })
   await inParallel(client)
   for (const socket of relays[0].sockets) socket.removeAllListeners('data')
-  await expect(client.version(undefined, { timeoutMs: 500 })).rejects.toMatchObject({ code: 'TIMEOUT' })
+  await expect(client.version(undefined, { timeoutMs: 250 })).rejects.toMatchObject({ code: 'TIMEOUT' })
   await client.version()
 })
 
@@ -211,6 +211,11 @@ describe('after all idle connections were dropped silently', () => {
     expect((await client.get('n'))?.text()).toBe('2')
   })
 
+  test('a lock in a session succeeds', async () => {
+    const client = await dropped((own) => own.withLock('lock', () => inParallel(own)))
+    expect(await client.withLock('lock', () => 'held', { waitMs: 0 })).toBe('held')
+  })
+
   test('calls that occupy every connection succeed', async () => {
     expect(await versions(await dropped(versions))).toHaveLength(64)
   })
@@ -226,7 +231,7 @@ describe('after all idle connections were dropped silently', () => {
   test.each([
     ['a write without a session', (client) => client.put('key', 'value')],
     ['a lock', async (client) => (await client.lock('lock', { waitMs: 0 })).release()],
-  ])('%s, which is not sent twice in parallel, uses a new connection', async (_, use) => {
+  ])('%s succeeds, although it is not sent twice in parallel', async (_, use) => {
     const client = await dropped(use, { sessions: false })
     // Connections count as idle after one second.
     await new Promise((resolve) => setTimeout(resolve, 1_100))
@@ -256,7 +261,8 @@ test('connections are kept while the name does not exist', async () => {
   // The resolver may return the known addresses until it has seen the failure.
   const failure = () => open().version(undefined, { timeoutMs: 300 }).then(String, String)
   await expect.poll(failure).toMatch(/the DNS lookup failed: getaddrinfo ENOTFOUND/)
-  await expect(client.version(undefined, { timeoutMs: 300 })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  // A stream needs a new connection.
+  await expect(client.watch({ key: 'key', timeoutMs: 300 }).ready).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   expect((await client.get('key'))?.text()).toBe('value')
 })
 

@@ -28,10 +28,10 @@ function connect(options: Partial<ClientOptions> = {}, seed: string | number = 1
 const asked = (): string[] => transport.requests.map(({ endpoint }) => endpoint)
 
 describe('the leader', () => {
-  test('is found within one call per endpoint, and then receives all requests', async () => {
+  test('is found within four calls and one per further endpoint, and then receives all requests', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const client = connect({}, seed)
-      for (let call = 0; call < 3; call++) await client.get('k')
+      for (let call = 0; call < 6; call++) await client.get('k')
       transport.requests.length = 0
       await client.put('k', 'v')
       await client.get('k')

@@ -168,7 +168,7 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     },
     /** Lets the client find the leader, and forgets the requests that this took. */
     async warmUp() {
-      for (const _ of nodes) await world.time(client.get('key'))
+      for (let count = 0; count < 3 + nodes.length; count++) await world.time(client.get('key'))
       world.sent = []
     },
     /** The times of the requests of one kind, counted from the first one. */

@@ -117,7 +117,10 @@ describe('large writes', () => {
     expect((await world.settle(client.get('a'))).value).toHaveLength(bytes)
   })
 
-  test.each([LARGE.length, 1])('leave a frozen node as soon as small ones: %i bytes', async (bytes) => {
+  test.each([
+    [LARGE.length, 1_600],
+    [100_000, 800],
+  ])('of %i bytes leave a frozen node after about %i ms', async (bytes, ms) => {
     const world = await slowWorld()
     const client = world.client()
     await world.settle(client.put('a', '1'))
@@ -125,8 +128,8 @@ describe('large writes', () => {
     world.isSilent = (endpoint) => endpoint === world.sent[before]?.endpoint
     const startedMs = world.clock.now()
     await world.settle(client.put('a', LARGE.subarray(0, bytes)))
-    expect(world.clock.now() - startedMs).toBeGreaterThan(1_600)
-    expect(world.clock.now() - startedMs).toBeLessThan(2_000)
+    expect(world.clock.now() - startedMs).toBeGreaterThan(ms)
+    expect(world.clock.now() - startedMs).toBeLessThan(ms + 400)
   })
 })
 

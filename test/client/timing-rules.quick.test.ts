@@ -1,5 +1,5 @@
-// Tests each rule in the table of src/client/README.md. A title starts with the name of its rule, and
-// test/system/mutation/bugs/timing.ts checks that the test fails without that rule.
+// Tests each rule in src/client/README.md. A title starts with the name of its rule, and
+// test/system/mutation/bugs/timing.ts checks that the test fails without that rule. The early hedge has its own file.
 import { describe, expect, test } from 'vitest'
 import { scriptedWorld } from './scripted-world.ts'
 
@@ -266,6 +266,36 @@ describe('the choice of an endpoint', () => {
     expect(new Set(nodesOf(world, 'read'))).toEqual(new Set(['a']))
   })
 
+  test.each(SEEDS)(
+    'leader first: the first calls of a client and its discovery use one node, seed %i',
+    async (seed) => {
+      const world = scriptedWorld({ seed, followAdvertised: 'verified' })
+      await world.time(Promise.all([world.client.put('key', ''), world.client.get('key')]))
+      await world.time(world.client.get('key'))
+      await world.pass(3_000)
+      expect(checksOf(world)).toHaveLength(1)
+      expect(new Set(world.sent.map(({ node }) => node)).size).toBe(1)
+      await world.time(world.client.get('key'))
+      expect(world.sent.at(-1).node).toBe('a')
+    },
+  )
+
+  test.each(['silent', 'refused', { code: 'NO_LEADER' }])(
+    "leader first: with readFrom 'first', reads leave the first endpoint only while it is %j",
+    async (fault) => {
+      const world = Object.assign(scriptedWorld({ readFrom: 'first' }), { leader: 'c' })
+      for (const reaction of [0, fault, fault, 0, 0]) {
+        world.react = ({ node }) => (node === 'a' ? reaction : 0)
+        await world.time(world.client.get('key'))
+        await world.pass(5_000)
+      }
+      expect(nodesOf(world, 'read').join('')).toBe('aabbba')
+      await open(world)
+      await world.time(world.client.put('key', ''))
+      expect([...nodesOf(world, 'watch'), ...nodesOf(world, 'put')]).toEqual(['a', 'c'])
+    },
+  )
+
   test('home node: renewals stay at a random node, unless their lease has less than 3 s left', async () => {
     const homes = { 15_000: new Set(), 3_000: new Set() }
     for (const [ttlMs, nodes] of Object.entries(homes))
@@ -324,7 +354,7 @@ describe('a node that the client cannot reach', () => {
     const codes = []
     for (let made = 0; made < 4; made++) {
       const controller = new AbortController()
-      world.clock.after(300, () => controller.abort())
+      world.clock.after(220, () => controller.abort())
       codes.push((await world.time(call(world.client, controller.signal))).error?.code)
     }
     expect(codes).toEqual(['ABORTED', undefined, undefined, undefined])
@@ -334,12 +364,11 @@ describe('a node that the client cannot reach', () => {
     const world = scriptedWorld({ timeoutMs: 400 })
     await world.warmUp()
     world.react = ({ node }) => (node === 'a' ? 600 : 0)
-    let failures = 0
     for (let made = 0; made < 20; made++) {
-      if ((await world.time(world.client.get('key'))).error !== undefined) failures++
+      await world.time(world.client.get('key'))
       await world.pass(500)
     }
-    expect(failures).toBe(1)
+    expect(nodesOf(world, 'read').filter((node) => node === 'a')).toHaveLength(1)
   })
 
   test('outlier ejection: a node is readmitted if its gateway does not route the check', async () => {

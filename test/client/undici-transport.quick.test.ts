@@ -195,7 +195,7 @@ test('a redirect is returned, not followed', async () => {
   expect(await put(transport, endpoint)).toMatchObject({ status: 307 })
 })
 
-test('batches do not share connections with other requests', async () => {
+test('batches share connections only with GET requests, which stay on the fast path', async () => {
   const transport = open()
   const methodsBySocket: Set<string>[] = []
   const endpoint = await listen((socket) => {
@@ -211,8 +211,9 @@ test('batches do not share connections with other requests', async () => {
   for (let round = 0; round < 5; round++) {
     await send('POST', '/store/v1/batch?timeout=100ms')
     await send('GET', '/store/v1/cluster')
+    await send('DELETE', '/store/v1/members')
   }
-  expect(new Set(methodsBySocket.map((methods) => [...methods].join()))).toEqual(new Set(['POST', 'GET']))
+  expect(new Set(methodsBySocket.map((methods) => [...methods].join()))).toEqual(new Set(['POST,GET', 'DELETE']))
 })
 
 const request = (endpoint, path) =>
@@ -227,7 +228,8 @@ test('an idle client keeps only its most recent connection, besides its streams'
       const path = String(data).split(' ')[1]
       sockets.set(socket, path)
       const framing = path === '/stream' ? 'transfer-encoding: chunked' : 'content-length: 0'
-      socket.write(`HTTP/1.1 200 OK\r\nkeep-alive: timeout=72\r\n${framing}\r\n\r\n`)
+      // Like many proxies, this server sends no Keep-Alive header.
+      socket.write(`HTTP/1.1 200 OK\r\n${framing}\r\n\r\n`)
     })
   }
   const endpoints = [await listen(serve), await listen(serve), await listen(serve)]

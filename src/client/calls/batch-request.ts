@@ -43,6 +43,7 @@ export const batchRequest = <T>({
   headers: HEADERS,
   body,
   takesTimeout: true,
+  isPrompt: true,
   parse,
   onFailure,
   isApart,

@@ -4,6 +4,7 @@ import { isRetryableClientCode } from '../errors/client-error.ts'
 import type { CallContext } from './call-context.ts'
 import { detached } from './detached.ts'
 import type { Endpoint } from './endpoints.ts'
+import type { ClientRequest } from './requests.ts'
 import { nodeHeaders, ResponseError, storeRevision, type AttemptFailure } from './responses.ts'
 import { isEndpointDown, type RequestKind } from './retry-policy.ts'
 import { SLOW_MS } from './timing.ts'
@@ -39,6 +40,8 @@ export interface AttemptOptions {
 export class Attempt implements RequestProgress {
   readonly endpoint: Endpoint
   readonly cancellation = new Cancellation()
+  /** No call of the application waits for it. */
+  readonly isDetached: boolean
   onOverdue: (() => void) | undefined
   /** It has been silent for so long that another attempt follows. */
   isOverdue = false
@@ -52,7 +55,6 @@ export class Attempt implements RequestProgress {
   heardAtMs: number
   readonly #context: CallContext
   readonly #isProbe: boolean
-  readonly #isDetached: boolean
   /** When it started, not counting the wait for DNS. */
   #startedMs: number
   #hasSucceeded = false
@@ -61,7 +63,7 @@ export class Attempt implements RequestProgress {
     this.#context = context
     this.endpoint = endpoint
     this.#isProbe = isProbe
-    this.#isDetached = isDetached
+    this.isDetached = isDetached
     this.heardAtMs = this.#startedMs = context.clock.now()
   }
 
@@ -72,13 +74,13 @@ export class Attempt implements RequestProgress {
   send(request: AttemptRequest): Promise<TransportResponse> {
     const { transport } = this.#context
     const addressed = this.#address(request)
-    return this.#isDetached ? detached(() => transport.send(addressed)) : transport.send(addressed)
+    return this.isDetached ? detached(() => transport.send(addressed)) : transport.send(addressed)
   }
 
   /** The transport must support streams. */
   stream(request: AttemptRequest): Promise<TransportStream> {
     const open = (): Promise<TransportStream> => this.#context.transport.stream!(this.#address(request))
-    return this.#isDetached ? detached(open) : open()
+    return this.isDetached ? detached(open) : open()
   }
 
   #address(request: AttemptRequest): TransportRequest {
@@ -136,12 +138,16 @@ export class Attempt implements RequestProgress {
     store.observeRevision(storeRevision(response) ?? 0)
   }
 
-  /** Omit `kind` if the time says nothing about the cluster's latency, as for a long poll. */
-  succeeded(kind?: RequestKind): void {
+  /** Omit `request` if the time says nothing about the cluster's latency, as for a long poll. */
+  succeeded(request?: ClientRequest<unknown>): void {
     if (this.#isProbe) return
     this.#hasSucceeded = true
-    if (kind !== undefined) this.#context.timing.responded(kind, this.ageMs)
-    this.#context.endpoints.up(this.endpoint)
+    const { timing, endpoints } = this.#context
+    if (request !== undefined) {
+      timing.responded(request.kind, this.ageMs)
+      if (!this.isDetached) timing.waited(request.kind, this.ageMs, request.isPrompt)
+    }
+    endpoints.up(this.endpoint)
   }
 
   failed({ kind, message }: AttemptFailure): void {
@@ -158,10 +164,18 @@ export class Attempt implements RequestProgress {
     this.failed(timeoutFailure(this.ageMs, undefined))
   }
 
+  /** Records that the attempt was given up early. A brief stall looks the same, so a health check decides. */
+  doubted(): void {
+    const { endpoints } = this.#context
+    this.onOverdue?.()
+    endpoints.suspect(this.endpoint)
+    endpoints.onCheckDue?.(this.endpoint)
+  }
+
   /** Records that the application has stopped waiting. That is no failure, but may call for a health check. */
   aborted(kind: RequestKind): void {
     const { timing, endpoints, clock } = this.#context
-    if (this.#isDetached || this.isOverdue) return
+    if (this.isDetached || this.isOverdue) return
     if (!timing.isSuspicious(kind, clock.now() - this.heardAtMs)) return
     this.onOverdue?.()
     endpoints.suspect(this.endpoint)

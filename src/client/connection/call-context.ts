@@ -12,7 +12,7 @@ export interface CallContext {
   readonly timing: Timing
   readonly prng: Prng
   readonly endpoints: Endpoints
-  readonly readFrom: 'leader' | 'any'
+  readonly readFrom: 'leader' | 'any' | 'first'
   readonly abortListeners: AbortListeners
   /** The host name and process ID, used as the default lock owner. */
   readonly processName: string

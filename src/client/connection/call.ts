@@ -13,6 +13,7 @@ import { Attempt, failureOf, type AttemptOptions } from './attempt.ts'
 import type { CallContext } from './call-context.ts'
 import { CallFailures, type StopReason } from './call-failures.ts'
 import { Deadline } from './deadline.ts'
+import { whenSilent } from './early-hedge.ts'
 import type { Endpoint, Route } from './endpoints.ts'
 import type { ClientRequest } from './requests.ts'
 import { Retries } from './retries.ts'
@@ -62,6 +63,7 @@ export class Call<T> implements SlotHolder {
   /** Set if the request is large. */
   #upload: Upload | undefined
   #timer: { cancel(): void } | undefined
+  #earlyTimer: { cancel(): void } | undefined
   #resolve: ((ending: Ending) => void) | undefined
 
   constructor(context: CallContext, request: ClientRequest<T>, settings: CallSettings) {
@@ -112,6 +114,7 @@ export class Call<T> implements SlotHolder {
     this.#open.push(attempt)
     this.#state = ATTEMPTING
     this.#runAttempt(attempt, index).catch((error: unknown) => this.#end({ error }))
+    if (index === 0 && this.#isRepeatable && !attempt.isDetached) this.#planEarlyHedge(attempt)
     this.#schedule()
   }
 
@@ -127,10 +130,12 @@ export class Call<T> implements SlotHolder {
       if (this.#state !== ENDED) this.#onFailure(attempt, index, error)
       return
     }
-    attempt.succeeded(this.#request.kind)
+    attempt.succeeded(this.#request)
     for (const earlier of this.#open) {
       if (earlier === attempt) break
-      if (earlier.endpoint !== attempt.endpoint) earlier.abandoned()
+      if (earlier.endpoint === attempt.endpoint) continue
+      if (earlier.isOverdue) earlier.abandoned()
+      else earlier.doubted()
     }
     this.#end({ value })
   }
@@ -155,13 +160,18 @@ export class Call<T> implements SlotHolder {
   }
 
   #onFailure(attempt: Attempt, index: number, error: unknown): void {
-    const { kind } = this.#request
+    const { kind, isPrompt } = this.#request
+    const { timing, endpoints } = this.#context
     const stopped = this.#state.is === 'stopping' ? this.#state.reason : undefined
     const failure = failureOf(error, stopped === 'timed out' ? attempt.ageMs : undefined)
     this.#open.splice(this.#open.indexOf(attempt), 1)
     // Cancellation says nothing about the health of an endpoint, unless it had time to respond.
     if (stopped === undefined || stopped === 'timed out') attempt.failed(failure)
     else if (attempt.isOverdue) attempt.abandoned()
+    // The hedge has not helped. If no call succeeds, nothing else shows that the cluster has become slow.
+    if (!attempt.isDetached && index > 0 && (failure.code === 'TIMEOUT' || stopped !== undefined))
+      timing.waited(kind, this.#context.clock.now() - this.#startedMs, isPrompt)
+    if (failure.kind === 'NO_LEADER' && this.#route === 'first') endpoints.suspect(attempt.endpoint)
     this.#failures.add({ index, endpoint: attempt.endpoint, failure }, stopped)
     this.#request.onFailure?.(failure, index)
 
@@ -238,8 +248,25 @@ export class Call<T> implements SlotHolder {
     const silent = this.#open.at(-1)!
     if (!this.#retries.hasUntried) this.#retries.startRound()
     this.#context.timing.wasSilent(silent.ageMs)
-    silent.markOverdue()
+    for (const attempt of this.#open) {
+      if (attempt.isOverdue) continue
+      attempt.markOverdue()
+      // It had an early hedge, so the call has time for a second round, which must not start at the same node.
+      if (attempt !== silent) this.#context.endpoints.suspect(attempt.endpoint)
+    }
     this.#startAttempt()
+  }
+
+  #planEarlyHedge(first: Attempt): void {
+    const waitMs = this.#context.timing.earlyHedgeMs(this.#request.kind, this.#hedgeMs)
+    if (waitMs === undefined || !this.#isRunning) return
+    this.#earlyTimer = whenSilent(this.#context, first, this.#request, waitMs, () => {
+      const isOnlyAttempt = this.#state.is === 'attempting' && this.#retries.attempts === 1
+      if (!isOnlyAttempt || this.#upload?.isNodeAlive === true || !hasTimeFor(0, this.#deadline.leftMs)) return
+      // The node keeps its connections, unless the hedge has to use the same endpoint.
+      if (this.#retries.hasUntried) this.#startAttempt()
+      else this.#hedge()
+    })
   }
 
   /** Cancels the attempts, and fails the call when all of them have ended. */
@@ -264,7 +291,8 @@ export class Call<T> implements SlotHolder {
 
   #cancelAll(): void {
     this.#timer?.cancel()
-    this.#timer = undefined
+    this.#earlyTimer?.cancel()
+    this.#timer = this.#earlyTimer = undefined
     for (const { cancellation, hasResponse } of this.#open) if (!hasResponse) cancellation.cancel()
   }
 }

@@ -7,6 +7,8 @@ import type { Connect } from './tls.ts'
 const IDLE = {
   /** A client keeps its most recently used connection for as long as the node does. */
   kept: 1,
+  /** That time, if a proxy omits the node's Keep-Alive header. */
+  keptMs: 70_000,
   /** Its other connections are closed after being idle for this long, which exceeds the default renewal interval. */
   surplusMs: 6_000,
 } as const
@@ -33,7 +35,7 @@ export class ConnectionPool {
   constructor(origin: string, connect: Connect, idleConnections: IdleConnections) {
     this.#origin = origin
     // The client sets the deadlines.
-    this.#options = { connect, pipelining: 1, headersTimeout: 0, bodyTimeout: 0 }
+    this.#options = { connect, pipelining: 1, headersTimeout: 0, bodyTimeout: 0, keepAliveTimeout: IDLE.keptMs }
     this.#idleConnections = idleConnections
     idleConnections.add(this)
   }

@@ -144,6 +144,9 @@ export class Discovery {
     if (clusterId !== this.#clusterId) return
     const { endpoints } = this.#context
     this.#members = members.map(({ name }) => name)
+    // Asking an endpoint for its name would cost a connection. Its first response corrects a wrong name.
+    for (const endpoint of endpoints.all)
+      endpoint.name ??= members.find(({ url }) => url !== null && endpointUrl(url) === endpoint.url)?.name
     const listed = members.flatMap((member) => this.#candidatesOf(member))
     const others = this.#candidates.filter((candidate) => !listed.includes(candidate))
     // A node without a leader may have missed membership changes.

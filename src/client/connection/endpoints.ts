@@ -23,6 +23,8 @@ export interface Endpoint {
   downUntilMs: number
   /** It has failed, and has neither responded nor passed a health check since. */
   isEjected: boolean
+  /** When it last passed a health check. */
+  checkedAtMs: number
 }
 
 /** What a node reports about itself and its leader in response headers. */
@@ -39,6 +41,8 @@ const LIMITS = {
   endpointsMax: 64,
   /** For this long after a node has named the leader, other nodes that know of none are ignored. */
   leaderConfirmedMs: 3_000,
+  /** A new client stays with one node for this many responses, because a handshake costs more than a forwarded call. */
+  responsesAtHome: 4,
 } as const
 
 /** The result of the attempt that last changed the client's connection state. */
@@ -50,11 +54,12 @@ export type EndpointConnectivity =
  * Where an attempt should go:
  * - `leader`: any node accepts any request, so a wrong guess only costs an extra hop.
  * - `any`: a random node.
+ * - `first`: the first endpoint that works, in the order of the configuration.
  * - `spread`: a random node, without waiting for health checks, so that reconnecting streams are spread evenly.
  * - `home`: a random node that the client keeps for its background requests, until an attempt has to go elsewhere. The
  *   clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
  */
-export type Route = 'leader' | 'any' | 'spread' | 'home'
+export type Route = 'leader' | 'any' | 'first' | 'spread' | 'home'
 
 export class Endpoints {
   readonly #prng: Prng
@@ -72,7 +77,7 @@ export class Endpoints {
   onChange: (() => void) | undefined
   /** Called when `connection` or `leaderName` changes. */
   onStateChange: (() => void) | undefined
-  /** Called when an attempt would have gone to this endpoint if it were not ejected. */
+  /** Starts a health check, for example because an attempt would have gone to this endpoint if it were not ejected. */
   onCheckDue: ((endpoint: Endpoint) => void) | undefined
   #connection: EndpointConnectivity | undefined
   /** The endpoints that have failed since the last response. */
@@ -122,7 +127,7 @@ export class Endpoints {
 
   /** Chooses the endpoint for the next attempt, preferring untried endpoints that have not failed recently. */
   choose(route: Route, tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
-    if (route === 'home') return this.#chooseHome(tried, nowMs)
+    if (route === 'home' || (route === 'leader' && this.#isNew)) return this.#chooseHome(tried, nowMs)
     const untried = this.#all.filter((endpoint) => !tried.has(endpoint))
     const open = untried.length > 0 ? untried : this.#all
     const up = open.filter((endpoint) => endpoint.downUntilMs <= nowMs)
@@ -136,7 +141,14 @@ export class Endpoints {
     return this.#prefer(route, working)
   }
 
+  /** The client has made too few calls to look for the leader, and has no reason to avoid a node. */
+  get #isNew(): boolean {
+    if (this.#responses >= LIMITS.responsesAtHome || this.#all.some(({ isEjected }) => isEjected)) return false
+    return this.#responses === 0 || this.lacksLeader
+  }
+
   #prefer(route: Route, up: readonly Endpoint[]): Endpoint {
+    if (route === 'first') return up[0]!
     if (route === 'leader' && this.#leaderName !== undefined) {
       const leader = up.find(({ name }) => name === this.#leaderName)
       if (leader !== undefined) return leader
@@ -219,10 +231,19 @@ export class Endpoints {
     endpoint.isEjected = true
   }
 
-  /** Records the result of a health check. Only a real response resets the count of failures. */
-  checked(endpoint: Endpoint, isHealthy: boolean): void {
-    if (isHealthy) endpoint.isEjected = false
-    else if (endpoint.isEjected) this.#eject(endpoint, this.#now())
+  /** Only a real response resets the count of failures. `node` is undefined if a gateway has responded. */
+  passedCheck(endpoint: Endpoint, node: NodeHeaders | undefined): void {
+    if (endpoint.isProvisional && (node?.name !== endpoint.name || node?.storeId !== this.#storeId))
+      return this.failedCheck(endpoint, 'another server responds at this address')
+    endpoint.isEjected = false
+    endpoint.checkedAtMs = this.#now()
+  }
+
+  /** Turns a suspicion into a failure, or prolongs an ejection. */
+  failedCheck(endpoint: Endpoint, reason: string): void {
+    if (!endpoint.isEjected) return
+    if (endpoint.failuresInRow === 0) this.down(endpoint, this.#now(), reason)
+    else this.#eject(endpoint, this.#now())
   }
 
   #eject(endpoint: Endpoint, nowMs: number): void {
@@ -271,4 +292,5 @@ export const newEndpoint = (url: string, facts: { name?: string; isProvisional?:
   failuresInRow: 0,
   downUntilMs: 0,
   isEjected: false,
+  checkedAtMs: -Infinity,
 })

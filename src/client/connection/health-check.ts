@@ -1,8 +1,9 @@
-// Finds out whether an ejected endpoint works again, so that the application's calls need not. A check is sent only in
-// place of an attempt that would have gone there, so an idle client sends none.
+// Finds out whether an ejected or silent endpoint works, so that the application's calls need not. Only an attempt
+// causes a check, so an idle client sends none.
+import { messageOf } from '../../lib/errors.ts'
 import { Call } from './call.ts'
 import type { CallHost } from './call-host.ts'
-import type { Endpoint } from './endpoints.ts'
+import type { Endpoint, NodeHeaders } from './endpoints.ts'
 import { readRequest, type ClientRequest } from './requests.ts'
 import { expectStatus, nodeHeaders, ResponseError } from './responses.ts'
 import type { TransportResponse } from './transport.ts'
@@ -14,28 +15,28 @@ export function checkEjectedEndpoints(host: CallHost): void {
     if (checking.has(endpoint)) return
     checking.add(endpoint)
     const settings = { timeout: timing.healthCheckMs, signal: undefined, only: endpoint, isProbe: true }
-    const finish = (isHealthy: boolean): void => {
-      checking.delete(endpoint)
-      endpoints.checked(endpoint, isHealthy)
-    }
-    host.track(new Call(host.context, leaderCheck('a health check'), settings)).then(
-      () => finish(true),
-      () => finish(false),
-    )
+    host
+      .track(new Call(host.context, leaderCheck('a health check'), settings))
+      .finally(() => checking.delete(endpoint))
+      .then(
+        (node) => endpoints.passedCheck(endpoint, node),
+        (error: unknown) => endpoints.failedCheck(endpoint, messageOf(error)),
+      )
   }
 }
 
 /** Succeeds if a node that has a leader responds. */
-export const leaderCheck = (name: string): ClientRequest<void> => ({
+export const leaderCheck = (name: string): ClientRequest<NodeHeaders | undefined> => ({
   ...readRequest(name, '/version', requireLeader, { takesTimeout: false }),
   isApart: true,
 })
 
-function requireLeader(response: TransportResponse): void {
+function requireLeader(response: TransportResponse): NodeHeaders | undefined {
+  const node = nodeHeaders(response)
   // A gateway may pass only the routes under /v1.
-  if (response.status >= 400 && response.status < 500 && nodeHeaders(response) === undefined) return
+  if (response.status >= 400 && response.status < 500 && node === undefined) return undefined
   expectStatus(response, 200)
-  if (nodeHeaders(response)?.leaderName !== undefined) return
+  if (node?.leaderName !== undefined) return node
   const message = 'the node has no leader'
   throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }

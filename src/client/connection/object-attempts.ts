@@ -5,13 +5,14 @@ import type { CallOptions } from '../options/options.ts'
 import { Attempt, failureOf } from './attempt.ts'
 import type { CallContext } from './call-context.ts'
 import { detached } from './detached.ts'
+import { whenSilent } from './early-hedge.ts'
 import type { Route } from './endpoints.ts'
 import { pause } from './pause.ts'
 import type { ClientRequest } from './requests.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
 import { Retries } from './retries.ts'
 import { decide, type RequestKind } from './retry-policy.ts'
-import { nodeTimeoutMs, type TimedObject } from './timing.ts'
+import { hasSpareAttempt, nodeTimeoutMs, type TimedObject } from './timing.ts'
 import { Cancellation, TransportError, type RoutineTimer } from './transport.ts'
 
 /** The supervisor of the object. */
@@ -32,6 +33,8 @@ export interface SendOptions {
   readonly waitMs?: number
   /** Cancels the request. Default: the supervisor's signal. */
   readonly signal?: AbortSignal
+  /** A late duplicate would have an effect, so a silent attempt gets its full time. */
+  readonly avoidsDuplicates?: boolean
 }
 
 export interface WaitLimit {
@@ -82,29 +85,50 @@ export class ObjectAttempts {
   }
 
   /** Sends a request once. */
-  async send<T>(request: ClientRequest<T>, { waitMs = 0, signal = this.#owner.signal }: SendOptions = {}): Promise<T> {
+  async send<T>(request: ClientRequest<T>, options: SendOptions = {}): Promise<T> {
+    const { waitMs = 0, signal = this.#owner.signal, avoidsDuplicates = false } = options
     const { method, path, headers, kind } = request
     const attempt = this.start('leader')
     const isLongPoll = waitMs > 0
     const unlisten = this.cancelOnAbort(attempt.cancellation, signal)
+    const isExpendable =
+      !isLongPoll && this.#owner.failures === 0 && hasSpareAttempt(this.limitMs(kind), this.#owner.leftMs)
+    const leavesEarly = isExpendable && !avoidsDuplicates && !attempt.isDetached
+    const earlyTimer = leavesEarly ? this.#leaveEarly(attempt, request) : undefined
     try {
       const query = [...request.query, this.timeoutParameter(kind)]
       const body = request.body?.(0)
       const response = await this.within(
         attempt,
         { ms: this.limitMs(kind) + waitMs, error: noResponse, routine: isLongPoll ? 'liveness-check' : undefined },
-        () => attempt.send({ method, path, query, headers, body, isApart: true, avoidsIdleConnection: true }),
+        () => attempt.send({ method, path, query, headers, body, isApart: true, avoidsIdleConnection: !isExpendable }),
       )
       attempt.responded(response)
       const value = request.parse(response, 0)
-      attempt.succeeded(isLongPoll ? undefined : kind)
+      attempt.succeeded(isLongPoll ? undefined : request)
       return value
     } catch (error) {
       if (!isLongPoll && error instanceof ResponseError) attempt.measureTimeout(kind, error.failure)
       throw error
     } finally {
+      earlyTimer?.cancel()
       unlisten()
     }
+  }
+
+  /** Cancels the attempt when a call would hedge early. Its failure then does not count against the endpoint. */
+  #leaveEarly(attempt: Attempt, request: ClientRequest<unknown>): { cancel(): void } | undefined {
+    const { context } = this.#owner
+    const waitMs = context.timing.earlyHedgeMs(request.kind, this.limitMs(request.kind))
+    if (waitMs === undefined) return undefined
+    return whenSilent(context, attempt, request, waitMs, () => {
+      // An aborted waiter makes no further attempt, and needs the response before it removes its entry.
+      if (this.#owner.state === 'ended') return
+      this.#current = undefined
+      if (this.#retries.hasUntried) attempt.doubted()
+      else attempt.markOverdue()
+      attempt.cancellation.cancel()
+    })
   }
 
   /** Waits for an attempt that another object may have started, as long as this object would wait for its own. */

@@ -46,6 +46,8 @@ export interface ClientRequest<T> {
   readonly extraMs?: number | undefined
   /** Bypasses the connection limit. See {@link TransportRequest}. */
   readonly isApart?: boolean | undefined
+  /** A healthy node responds in its usual time, because the request does little work and waits for no event. */
+  readonly isPrompt?: boolean | undefined
   /** Throws a ResponseError if the response is an error or is malformed. */
   readonly parse: (response: TransportResponse, attempt: number) => T
   /** Called after each failed attempt. */

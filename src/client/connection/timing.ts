@@ -4,7 +4,7 @@
 //
 // A silent node may be down, slow or overloaded, and each case needs another reaction:
 //
-// - Down: try another node after a third of the timeout, and fail after five seconds.
+// - Down: try another node after a third of the timeout, or sooner if it has been fast. Fail after five seconds.
 // - Slow: wait longer. The evidence is the smoothed round-trip time, and the progress of slow requests.
 // - Overloaded: retry less often, because each retry adds a connection to the node's accept queue. The evidence is
 //   repeated silence, and the *reconnect window*, the time that a node says it needs if all of its clients reconnect.
@@ -26,6 +26,9 @@ const LEFT_MS_MIN = 50
 
 /** Only the round-trip time can raise the attempt timeout beyond `msMax`. */
 const ATTEMPT = { msMin: 500, msMax: 5_000, slowMsMax: 10_000, abortedMsMin: 200 } as const
+
+/** The minimum is just below the default election timeout. */
+const EARLY_HEDGE = { msMin: 250, latencies: 4 } as const
 
 /** The node's timeout is shorter by a margin, so that its response, which states the outcome, arrives in time. */
 const MARGIN = {
@@ -138,6 +141,8 @@ export class Timing implements DeadlineSource {
   readonly #writeRtt = new Recent()
   /** The sum of the times for which attempts were silent. */
   readonly #silence = new Recent()
+  /** Like the round-trip times, but without deliberate waits. They do not expire, so that rare calls hedge early too. */
+  readonly #usualMs = new Map<RequestKind, number>()
   #progressUntilMs = -Infinity
   #windowMs = 0
 
@@ -149,12 +154,18 @@ export class Timing implements DeadlineSource {
 
   // Observations
 
-  /** Records a successful response. The round-trip time is a peak EWMA: it rises immediately, and falls gradually. */
+  /** Records a successful response. */
   responded(kind: RequestKind, tookMs: number): void {
     const [rtt, nowMs] = [this.#rttOf(kind), this.clock.now()]
-    rtt.set(Math.max(tookMs, (rtt.get(nowMs) + 3 * tookMs) / 4), nowMs)
+    rtt.set(peakEwma(rtt.get(nowMs), tookMs), nowMs)
     if (tookMs <= SLOW_MS) this.#silence.set(Math.floor((2 * this.#silence.get(nowMs)) / 3), nowMs)
     this.progressed(tookMs)
+  }
+
+  /** Records how long the application waited for a request. Unless it is prompt, that is only an upper bound. */
+  waited(kind: RequestKind, tookMs: number, isPrompt = false): void {
+    const usualMs = this.#usualMs.get(kind) ?? tookMs
+    if (isPrompt || tookMs <= usualMs) this.#usualMs.set(kind, peakEwma(usualMs, tookMs))
   }
 
   /** Records that a node with a leader needed more time than the request allowed. */
@@ -223,6 +234,13 @@ export class Timing implements DeadlineSource {
   /** The silence after which a call hedges. However slow the cluster seems, half of the time remains for that. */
   hedgeMs(kind: RequestKind, { timeoutMs, limitMs }: Deadline, startedMs: number): number {
     return this.#attemptMs(kind, Math.min(timeoutMs, limitMs - startedMs) / 3, (limitMs - startedMs) / 2)
+  }
+
+  /** The silence after which a first attempt is in doubt. Undefined unless that is at most half of `attemptMs`. */
+  earlyHedgeMs(kind: RequestKind, attemptMs: number): number | undefined {
+    const usualMs = this.#usualMs.get(kind) ?? Math.min(...this.#usualMs.values())
+    const ms = Math.ceil(Math.max(EARLY_HEDGE.msMin, EARLY_HEDGE.latencies * usualMs) + this.uploadMs)
+    return this.#isBusy || ms > attemptMs / 2 ? undefined : ms
   }
 
   /** The silence after which an object cancels its attempt. Once every endpoint has failed, haste is pointless. */
@@ -362,6 +380,12 @@ export const lookupWaitMs = (isFirstUse: boolean): number => (isFirstUse ? 1_800
  */
 export const graceMs = (lateMs: number): number =>
   lateMs > OVERLOAD.lateMs ? Math.min(OVERLOAD.graceMsMax, Math.ceil(SLOW_MS + 4 * lateMs)) : 0
+
+/** Whether an object can afford to lose an attempt to an idle connection that was dropped without notice. */
+export const hasSpareAttempt = (attemptMs: number, leftMs: number): boolean => 2 * attemptMs + LEFT_MS_MIN <= leftMs
+
+/** A moving average that rises immediately, and falls gradually. */
+const peakEwma = (average: number, sample: number): number => Math.max(sample, (average + 3 * sample) / 4)
 
 /** Exponential backoff with equal jitter: a random time in the upper half of a ceiling that doubles. */
 function exponentialMs(count: number, { msMin, msMax }: { msMin: number; msMax: number }, prng: Prng): number {

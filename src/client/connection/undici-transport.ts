@@ -32,7 +32,7 @@ import { verifiedConnector } from './verified-connector.ts'
 
 const LIMITS = {
   /**
-   * Maximum requests in each pool of a node, not counting streams and requests that set `isApart`. Each has its own
+   * Maximum requests of one kind to a node, not counting streams and requests that set `isApart`. Each has its own
    * connection, because with pipelining one slow response would delay the others.
    */
   connectionsMax: 64,
@@ -69,12 +69,12 @@ export class UndiciTransport implements Transport {
 
   send(request: TransportRequest): Promise<TransportResponse> {
     const pools = this.#pools(request.endpoint)
-    return (isBatch(request) ? pools.batches : pools.calls).send(request)
+    return (request.method === 'GET' || isBatch(request) ? pools.calls : pools.others).send(request)
   }
 
   stream(request: TransportRequest): Promise<TransportStream> {
     const pools = this.#pools(request.endpoint)
-    return (request.isBackground === true ? pools.background : pools.calls).stream(request)
+    return (request.isBackground === true ? pools.background : pools.others).stream(request)
   }
 
   #pools(endpoint: string): EndpointPools {
@@ -107,20 +107,21 @@ interface ChannelTarget {
 
 /** The connection pools for one endpoint. */
 class EndpointPools {
-  /**
-   * Batches have their own connections, because a node permanently disables its fast path for a connection that has
-   * carried any other kind of request.
-   */
-  readonly batches: Channel
+  /** For batches and GET requests. */
   readonly calls: Channel
+  /**
+   * For streams, which would take the connection that the next renewal needs, and for the remaining requests, which may
+   * take a connection off the node's fast path.
+   */
+  readonly others: Channel
   readonly #target: ChannelTarget
   #background: Channel | undefined
 
   constructor(origin: string, tls: ClientTls, store: ExpectedStore | undefined, idle: IdleConnections) {
     const addresses = new HostAddresses(origin, () => this.#all.forEach((channel) => channel.replaceConnections()))
     this.#target = { origin, tls, connect: connector(tls, addresses, origin, store), addresses, idle }
-    this.batches = new Channel(this.#target)
     this.calls = new Channel(this.#target)
+    this.others = new Channel(this.#target)
   }
 
   /** Its connections do not keep the process alive. */
@@ -129,7 +130,7 @@ class EndpointPools {
   }
 
   get #all(): Channel[] {
-    return [this.batches, this.calls, this.#background].filter((channel) => channel !== undefined)
+    return [this.calls, this.others, this.#background].filter((channel) => channel !== undefined)
   }
 
   retireConnections(): void {
@@ -190,8 +191,9 @@ const unreferenced =
 
 const CONFLICTS = CONFLICTS_HEADER.toLowerCase()
 
-/** Reads that wait for their turn must not block the further reads of the transaction that has it. */
-const newSlots = (): Record<'turns' | 'others', Slots> => ({
+/** Reads that wait for their turn must not block the transaction that has it, nor slow listings the batches. */
+const newSlots = (): Record<'batches' | 'turns' | 'others', Slots> => ({
+  batches: new Slots(LIMITS.connectionsMax),
   turns: new Slots(LIMITS.connectionsMax),
   others: new Slots(LIMITS.connectionsMax),
 })
@@ -211,8 +213,9 @@ class Channel {
 
   async send(request: TransportRequest): Promise<TransportResponse> {
     this.#replaceIfIdle(request)
+    const kind = CONFLICTS in request.headers ? 'turns' : isBatch(request) ? 'batches' : 'others'
     // The client itself limits the number of leases and lock waits.
-    const slots = request.isApart === true ? undefined : this.#slots[CONFLICTS in request.headers ? 'turns' : 'others']
+    const slots = request.isApart === true ? undefined : this.#slots[kind]
     const hasSlot = await (slots?.take(request.cancellation) ?? !request.cancellation.isCancelled)
     const connection = hasSlot ? this.connections.take() : undefined
     if (connection === undefined) {

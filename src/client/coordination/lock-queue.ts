@@ -212,7 +212,8 @@ class LockProtocol implements QueueProtocol<number> {
     const mayHaveExisted = entry.mayExist
     entry.mayExist = true
     // An abort does not cancel this request. The revocation could otherwise overtake it and leave the entry behind.
-    const result = await supervisor.attempts.send(request, { signal: this.#core.closed }).catch((error: unknown) => {
+    const options = { signal: this.#core.closed, avoidsDuplicates: dedup === undefined }
+    const result = await supervisor.attempts.send(request, options).catch((error: unknown) => {
       if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
       if (this.#ticket?.isBlocking() === true) this.releaseTicket(undefined)
       throw error

@@ -225,7 +225,7 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'followAdvertised':
       return value === 'verified' || typeof value === 'boolean' ? undefined : "'verified', true or false"
     case 'readFrom':
-      return value === 'leader' || value === 'any' ? undefined : "'leader' or 'any'"
+      return value === 'leader' || value === 'any' || value === 'first' ? undefined : "'leader', 'any' or 'first'"
     case 'key':
     case 'prefix':
     case 'from':

@@ -262,8 +262,11 @@ export interface ClientOptions {
    * without progress. On a slow cluster, this grows to at most 30 seconds.
    */
   readonly timeoutMs?: number | undefined
-  /** `leader` (default) sends reads to the leader; `any` spreads them over all nodes. Both are linearizable. */
-  readonly readFrom?: 'leader' | 'any' | undefined
+  /**
+   * `leader` (default) sends reads to the leader, and `any` spreads them over all nodes. `first` sends them to the first
+   * of the `endpoints` that works, so list the nearest node first. All three are linearizable.
+   */
+  readonly readFrom?: 'leader' | 'any' | 'first' | undefined
   /**
    * Controls which of the members' advertised addresses are used in addition to `endpoints`. Following them lets you
    * replace members without restarting the application.

@@ -99,6 +99,6 @@ export class SnapshotReader {
     })
     const turn = revision === undefined && this.#firstHeaders(keys[0]!)
     const headers = { ...request.headers, ...turn, [SNAPSHOT]: String(revision ?? 'latest') }
-    return this.store.read(core, { ...request, headers }, this.#options)
+    return this.store.read(core, { ...request, headers, isPrompt: false }, this.#options)
   }
 }

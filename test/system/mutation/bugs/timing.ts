@@ -3,6 +3,7 @@
 import type { Bug } from '../bug.ts'
 
 const RULES = 'test/client/timing-rules.quick.test.ts'
+const EARLY = 'test/client/early-hedge.test.ts'
 const SOCKETS = 'test/client/host-addresses.test.ts'
 
 type Row = readonly [id: string, rule: string, harm: string, find: string, replace: string]
@@ -19,7 +20,7 @@ const inFile = (file: string, rows: readonly Row[], suite = RULES): Bug[] =>
 
 export const TIMING_BUGS: readonly Bug[] = [
   ...inFile('connection/timing.ts', [
-    ['T1a', 'round-trip time', 'it follows a peak too slowly', 'rtt.set(Math.max(tookMs,', 'rtt.set(Math.max(0,'],
+    ['T1a', 'round-trip time', 'it follows a peak too slowly', 'Math.max(sample,', 'Math.max(0,'],
     ['T1b', 'round-trip time', 'it is never forgotten', 'MEMORY_MS = 30_000', 'MEMORY_MS = Infinity'],
     ['T1c', 'round-trip time', "a node's timeout does not count", 'this.responded(kind, 3 * tookMs)', 'return'],
     ['T2a', 'idle timeout', 'it ignores the round-trip time', 'Math.ceil(3 * rttMs)', '0'],
@@ -50,6 +51,25 @@ export const TIMING_BUGS: readonly Bug[] = [
     ['T17b', 'discovery deferral', 'checks add to an overload', '&& !hasOtherAddresses', '&& false'],
     ['T18', 'late timer', 'a busy process retries', 'lateMs: 100', 'lateMs: Infinity'],
   ]),
+  ...inFile(
+    'connection/timing.ts',
+    [
+      ['T20a', 'early hedge', 'calls wait for a frozen node', 'msMin: 250', 'msMin: Infinity'],
+      ['T20b', 'early hedge', 'a slow cluster gets every call twice', 'latencies: 4', 'latencies: 0'],
+      ['T20c', 'early hedge', 'a large fleet has one', 'this.#isBusy || ms >', 'ms >'],
+    ],
+    EARLY,
+  ),
+  ...inFile(
+    'connection/attempt.ts',
+    [['T20d', 'early hedge', 'a stall ejects the leader', 'endpoints.onCheckDue?.(this.endpoint)', '']],
+    EARLY,
+  ),
+  ...inFile(
+    'connection/early-hedge.ts',
+    [['T20e', 'early hedge', 'a slow listing is sent twice', 'isPrompt ? onSilent : check', 'onSilent']],
+    EARLY,
+  ),
   ...inFile('connection/upload.ts', [
     [
       'T3c',
