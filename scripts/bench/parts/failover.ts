@@ -1,9 +1,10 @@
 // Measures the write outage after the leader is killed or suspended. Faults occur at random times under 1,000 writes
-// per second to all nodes.
+// per second to all nodes. Further faults show how long the calls of Quorate's client wait.
 import { temporaryFolder } from '../cleanup.ts'
 import { rangeCell, whole } from '../format.ts'
 import { summarize } from '../statistics.ts'
 import { Attempts } from './attempt.ts'
+import { CALLS_PER_SECOND, CLIENT_FAULTS, runClientTrial, type ClientTrial } from './failover/client-calls.ts'
 import { KILL, STOP } from './failover/faults.ts'
 import { FREEZE_MS, runSeries, steadyRate, type Series } from './failover/series.ts'
 import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
@@ -15,6 +16,12 @@ interface Row extends Series {
   readonly rate: number
 }
 
+interface ClientRow {
+  readonly fault: string
+  readonly store: string
+  readonly trials: readonly ClientTrial[]
+}
+
 const NOTES = [
   'Open loop: writes go to the three nodes in turn and time out after a second. Errors are the writes that timed out or failed during an outage.',
 ]
@@ -22,14 +29,17 @@ const NOTES = [
 export const failover: Part = {
   name: 'failover',
   runs: 'always',
-  budgetSeconds: (context) => storesOf(context) * (10 + 9 * context.faults),
-  summary: 'write outage when the leader is killed or frozen',
+  budgetSeconds: (context) =>
+    storesOf(context) * (10 + 9 * context.faults) +
+    (context.isShort ? 0 : (context.baseline === undefined ? 1 : 2) * 17 * context.faults),
+  summary: 'write outage and slowest call when the leader is killed or frozen',
   run,
 }
 
 async function run(context: BenchContext): Promise<PartResult> {
   const attempts = new Attempts(context, 'failover')
   const rows: Row[] = []
+  const clientRows: ClientRow[] = []
   for (const store of [context.quorate, context.etcd, context.baseline]) {
     if (store === undefined) continue
     await attempts.make(store.name, async () => {
@@ -43,6 +53,15 @@ async function run(context: BenchContext): Promise<PartResult> {
           const series = await runSeries({ cluster, fault, count: context.faults, rate, onGap })
           rows.push({ ...series, fault: fault.name, store: store.name, rate })
         }
+        if (store.clientModule === undefined || context.isShort) return
+        for (const fault of CLIENT_FAULTS) {
+          const trials: ClientTrial[] = []
+          while (trials.length < context.faults) {
+            trials.push(await runClientTrial(system, store.clientModule, fault))
+            context.progress(`${fault.name}, ${store.name}: slowest call ${whole(trials.at(-1)!.slowestMs)} ms`)
+          }
+          clientRows.push({ fault: fault.name, store: store.name, trials })
+        }
       } finally {
         await system.stop()
       }
@@ -52,10 +71,14 @@ async function run(context: BenchContext): Promise<PartResult> {
   if (context.etcd === undefined) notes.push('etcd was not measured.')
   return {
     title: 'Failover',
-    tables: [outageTable(rows, context.faults), loadTable(rows)],
+    tables: [
+      outageTable(rows, context.faults),
+      ...(clientRows.length > 0 ? [clientTable(clientRows)] : []),
+      loadTable(rows),
+    ],
     notes,
     failures: attempts.failures,
-    raw: rows,
+    raw: [...rows, ...clientRows],
   }
 }
 
@@ -76,6 +99,18 @@ function outageTable(rows: readonly Row[], faults: number): Table {
     caption: `Each fault occurs ${faults} times with the store's default election timeout, under ${loads}; a freeze lasts ${FREEZE_MS / 1_000} s, because a shorter one [lengthens Quorate's next timeout](../reference/guarantees.md#slowness).`,
   }
 }
+
+const clientTable = (rows: readonly ClientRow[]): Table => ({
+  title: 'Calls of the TypeScript client',
+  head: ['', 'Store', 'Slowest call, ms', 'Failed calls'],
+  rows: rows.map(({ fault, store, trials }) => [
+    fault,
+    store,
+    rangeCell(summarize(trials.map(({ slowestMs }) => slowestMs)), whole),
+    whole(trials.reduce((sum, { failed }) => sum + failed, 0)),
+  ]),
+  caption: `One client with default options makes ${CALLS_PER_SECOND} calls per second, alternating between puts and gets.`,
+})
 
 const loadTable = (rows: readonly Row[]): Table => ({
   title: 'Writes during the faults',

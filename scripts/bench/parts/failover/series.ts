@@ -171,7 +171,7 @@ function longestGap(successes: readonly Success[]): number {
  * Polls until the same node is the leader several times in a row. Right after a fault the old leader may still report
  * that it leads.
  */
-async function stableLeader(system: RunningSystem): Promise<number> {
+export async function stableLeader(system: RunningSystem): Promise<number> {
   await Promise.all(system.nodes.map((node) => node.ready()))
   let seen: number[] = []
   return await until('a stable leader', async () => {
