@@ -9,6 +9,8 @@ import type { Timers } from './timers.ts'
 const WAIT_MS = 30
 /** A lookup that has run for this long is mentioned in error messages. */
 const SLOW_MS = 500
+/** A slow failure says nothing about lookups that start this much later (RFC 2308, section 7). */
+const OUTAGE_MEMORY_MS = 300_000
 /** Bounds the memory for names. The name that was added first is forgotten first. */
 const NAMES_MAX = 1_024
 
@@ -32,6 +34,8 @@ type ResolverClock = Timers & { now(): number }
 
 interface Lookup {
   readonly startedAtMs: number
+  /** The start of the outage, if there is one, or else of this lookup. */
+  readonly silentSinceMs: number
   readonly waiters: Set<(resolution: Resolution) => void>
 }
 
@@ -40,8 +44,8 @@ interface KnownName {
   /** A result is reused for as long as its lookup took, so that slow lookups do not run continuously. */
   readonly freshUntilMs: number
   readonly lookupMs: number
-  /** When the first lookup after this result started. None has succeeded since. */
-  outdatedAtMs?: number
+  /** Set after a slow failure. A lookup that starts before `untilMs` belongs to the same outage. */
+  outage?: { readonly sinceMs: number; readonly untilMs: number } | undefined
 }
 
 export class HostResolver {
@@ -95,18 +99,20 @@ export class HostResolver {
   }
 
   /** Callers share one wait per outage. Each lookup still gets its usual time, because DNS may have recovered. */
-  #waitLeftMs(known: KnownName, { startedAtMs }: Lookup, waitMs: number): number {
-    known.outdatedAtMs ??= startedAtMs
+  #waitLeftMs(known: KnownName, { startedAtMs, silentSinceMs }: Lookup, waitMs: number): number {
     const usualMs = Math.min(WAIT_MS + 2 * known.lookupMs, waitMs)
-    return Math.max(0, Math.max(known.outdatedAtMs + waitMs, startedAtMs + usualMs) - this.#clock.now())
+    return Math.max(0, Math.max(silentSinceMs + waitMs, startedAtMs + usualMs) - this.#clock.now())
   }
 
   #start(host: string): Lookup {
-    const lookup: Lookup = { startedAtMs: this.#clock.now(), waiters: new Set() }
+    const [startedAtMs, outage] = [this.#clock.now(), this.#known.get(host)?.outage]
+    const silentSinceMs = outage !== undefined && startedAtMs < outage.untilMs ? outage.sinceMs : startedAtMs
+    const lookup: Lookup = { startedAtMs, silentSinceMs, waiters: new Set() }
     this.#lookups.set(host, lookup)
     this.#systemLookup(host, (error, addresses) => {
       this.#lookups.delete(host)
-      const resolution = error === null ? this.#remember(host, addresses, lookup) : this.#afterFailure(host, error)
+      const resolution =
+        error === null ? this.#remember(host, addresses, lookup) : this.#afterFailure(host, error, lookup)
       for (const waiter of lookup.waiters) waiter(resolution)
     })
     return lookup
@@ -121,8 +127,11 @@ export class HostResolver {
   }
 
   /** ENOTFOUND means that the name no longer exists. Any other error says nothing about its addresses. */
-  #afterFailure(host: string, error: LookupError): Resolution {
+  #afterFailure(host: string, error: LookupError, { startedAtMs, silentSinceMs }: Lookup): Resolution {
     if (error.code === 'ENOTFOUND') this.#known.delete(host)
-    return this.#known.get(host)?.addresses ?? error
+    const [now, known] = [this.#clock.now(), this.#known.get(host)]
+    if (known === undefined) return error
+    known.outage = now - startedAtMs < SLOW_MS ? undefined : { sinceMs: silentSinceMs, untilMs: now + OUTAGE_MEMORY_MS }
+    return known.addresses
   }
 }

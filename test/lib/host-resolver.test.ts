@@ -33,6 +33,24 @@ describe('the resolver', () => {
     expect([results.slice(1), clock.timerCount]).toEqual([[expected], 0])
   })
 
+  test.each([
+    ['quick', 5, 1_000],
+    ['old', 10_000, 300_000],
+  ])('waits in full after a failure that is %s', (_, failureMs, laterMs) => {
+    const clock = new VirtualClock()
+    const { resolver, lookups, results, resolve } = scriptedResolver(clock)
+    resolve('a')
+    lookups[0].finish(addresses('old'))
+    resolve('a')
+    clock.advance(failureMs)
+    lookups[1].finish(failure('EAI_AGAIN'))
+    clock.advance(laterMs)
+    resolver.resolve('a', (found) => results.push(found), 1_800)
+    clock.advance(1_700)
+    lookups[2].finish(addresses('new'))
+    expect(results.slice(2)).toEqual([addresses('new')])
+  })
+
   test('waits once per outage, and notices when DNS recovers', () => {
     const clock = new VirtualClock()
     const { resolver, lookups } = scriptedResolver(clock)
