@@ -55,6 +55,9 @@ function parseBinaryPage(response: TransportResponse, keysOnly: boolean): Page {
   const page = decoded(response)
   if (page.keysOnly && !keysOnly) throw unexpected(response, 'the page has no values')
   const { revision, cursor, entries, prefixes } = page
+  // Other conversions of the text can also leave a page that decodes.
+  if (revision > requiredNumber(response, 'quorate-revision') || /[^!-~]/.test(cursor ?? ''))
+    throw unexpected(response, 'the page has an impossible revision or cursor')
   const keys = prefixes.map(keyOfString)
   return {
     entries: entries.map(entryOfPage),
