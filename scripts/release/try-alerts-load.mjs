@@ -23,8 +23,8 @@ async function every(pauseMs, task) {
 
 const sell = () => client.transaction(async (tx) => tx.putJson('sold', ((await tx.getJson('sold')) ?? 0) + 1))
 
-client.keepRegistered('instances/a', 'up', { ttlMs: 5_000, onProblem })
-client.mirror({ prefix: 'instances/', waitForCluster: true, onProblem })
+client.keepRegistered('instances/a', 'up', { ttlMs: 5_000 })
+client.mirror({ prefix: 'instances/', waitForCluster: true })
 const lease = await client.lease({ ttlMs: 600_000, timeoutMs: 60_000 })
 await Promise.all([
   every(20, (round) => client.get(`orders/${round % 50}`)),
