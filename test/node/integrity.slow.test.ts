@@ -162,6 +162,17 @@ async function givenUp(name) {
 }
 
 describe('a distrust request', () => {
+  it.each([0, 1, 2])('for all members at once leaves one state, with the leader in position %i', async (position) => {
+    cluster = await MemoryCluster.started(3)
+    await cluster.mustPut('n1', 'key', 'value')
+    const leader = cluster.node(cluster.leader!)
+    const names = cluster.followers.toSpliced(position, 0, cluster.leader!)
+    await cluster.settled(
+      Promise.allSettled(names.map((name) => leader.changeMembers({ action: 'distrust', names: [name] }, 5_000))),
+    )
+    expect(names.filter((name) => !cluster.states.get(name)!.isDistrusted)).not.toEqual([])
+  })
+
   it('is rejected by the last member that has a state', async () => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut('n1', 'key', 'value')

@@ -189,7 +189,8 @@ export class NodeDriver {
   }
 
   onMessage(message: Message): void {
-    if (!this.isActive) return
+    // A node that is about to discard its state must not become the leader, which counts as proof that it has one.
+    if (!this.isActive || this.#deps.states.isDistrusted) return
     this.#input(() => {
       const outcome = this.raft.step(message)
       this.#noteOutcome(outcome)

@@ -56,6 +56,14 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
     beyondSimulation,
   },
   {
+    id: 'S8e',
+    what: 'a distrusted member takes over as the leader, so the last state is distrusted too',
+    patches: [src('node/driver/node-driver.ts', ' || this.#deps.states.isDistrusted', '')],
+    suites: ['test/node/integrity.slow.test.ts'],
+    narrowedTo: 'all members at once',
+    beyondSimulation,
+  },
+  {
     id: 'S10a',
     what: 'a second fault during the wait for a snapshot deletes the last copy',
     patches: [src('storage/state-db/state-storage.ts', 'given.isWaiting !== true', 'given.state > 0')],
