@@ -5,7 +5,7 @@ export const DAMAGE_ADVICE =
   'Keep the data directory for analysis, and do not delete individual files. To rejoin a cluster as a new member, ' +
   'run "quorate member replace NAME" on any machine and start this node with an empty --data-dir, or start it with ' +
   '--when-lost rejoin. Never start it from an older copy of its directory, which lacks acknowledged writes. ' +
-  'To restore a single-node cluster, run "quorate recover DIRECTORY" or use a backup.'
+  'To restore a single-node cluster, or one without an intact majority, run "quorate recover DIRECTORY" or use a backup.'
 
 /** Data on disk differs from what was written. The message names the file, the offset and the remedy. */
 export class CorruptionError extends Error {
