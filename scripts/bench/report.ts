@@ -34,7 +34,7 @@ const line = (cells: readonly string[]): string =>
   `| ${cells.map((cell) => cell.replaceAll('|', '\\|').replaceAll('\n', ' ')).join(' | ')} |`
 
 export function markdownTable({ head, rows }: Pick<Table, 'head' | 'rows'>): string {
-  return [line(head), line(head.map(() => '---')), ...rows.map((row) => line(row))].join('\n')
+  return [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map((row) => line(row))].join('\n')
 }
 
 export const titledTable = (table: Table): string =>
