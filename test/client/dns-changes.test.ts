@@ -37,12 +37,13 @@ test('serve-stale: a new client also waits for a lookup that an earlier client h
   const lookup = vi.spyOn(dns, 'lookup').mockImplementation((_, __, done) => setImmediate(respond, done, OLD))
   onTestFinished(() => lookup.mockRestore())
   const startedMs = performance.now()
-  await addressOf(new HostAddresses(origin, () => {}))
+  const earlier = new HostAddresses(origin, () => {})
+  await addressOf(earlier)
   await sleep(performance.now() - startedMs + 5)
 
   let finish
   lookup.mockImplementation((_, __, done) => (finish = done))
-  expect(await addressOf(new HostAddresses(origin, () => {}))).toBe(OLD)
+  expect(await addressOf(earlier)).toBe(OLD)
   const address = addressOf(new HostAddresses(origin, () => {}))
   setTimeout(respond, 80, finish, NEW)
   expect(await address).toBe(NEW)
