@@ -1,5 +1,7 @@
 // Tests that calls leave a frozen node early, and that stalls, deliberate waits and overload cost few extra requests.
 import { describe, expect, test } from 'vitest'
+import { Endpoints, newEndpoint } from '../../src/client/connection/endpoints.ts'
+import { Prng } from '../../src/lib/prng.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { seedsOr } from '../support/seed.ts'
 import { scriptedWorld } from './scripted-world.ts'
@@ -46,6 +48,18 @@ describe.each(seedsOr(2))('when the leader freezes, seed %i', (seed) => {
     expect((await cluster.client().get('sum')).text()).toBe('9')
     await JOBS['free lock'](cluster.client())
   })
+})
+
+test('after a brief pause of the only node, a lock that was requested twice is granted once', async () => {
+  await using cluster = await testCluster({ nodes: 1, realTime: false, seed: 1 })
+  const client = cluster.client()
+  await JOBS['free lock'](client)
+  await cluster.freeze('n1')
+  const locking = client.lock('lock', { waitMs: 0 })
+  await cluster.advance(600)
+  await cluster.heal()
+  await cluster.advance(100)
+  expect(await client.lockInfo('lock')).toMatchObject({ holder: { token: (await locking).token }, queue: [] })
 })
 
 async function warm(options = {}) {
@@ -147,6 +161,21 @@ test('early hedge: an advertised address that stays silent is given up', async (
   await world.time(JOBS.get(world.client))
   await world.pass(2_000)
   expect(world.client.endpoints).not.toContain('http://a:1')
+})
+
+test.each([
+  [{ name: 'a', storeId: 'one' }, true],
+  [{ name: 'b', storeId: 'one' }, false],
+  [{ name: 'a', storeId: 'two' }, false],
+])('if %o responds to the health check of an advertised address, it is kept: %s', (node, isKept) => {
+  const endpoints = new Endpoints(['http://b:1'], new Prng(1), () => 0)
+  const advertised = newEndpoint('http://a:1', { name: 'a', isProvisional: true })
+  const headers = { name: 'a', leaderName: 'a', term: 1, storeId: 'one' }
+  endpoints.add(advertised)
+  endpoints.observe(advertised, headers)
+  endpoints.suspect(advertised)
+  endpoints.passedCheck(advertised, { ...headers, ...node })
+  expect(endpoints.all.includes(advertised)).toBe(isKept)
 })
 
 test.each([

@@ -141,7 +141,7 @@ export class Timing implements DeadlineSource {
   readonly #writeRtt = new Recent()
   /** The sum of the times for which attempts were silent. */
   readonly #silence = new Recent()
-  /** Like the round-trip times, but without deliberate waits. They do not expire, so that rare calls hedge early too. */
+  /** Like the round-trip times, but without deliberate waits. They never expire, so rare calls hedge early too. */
   readonly #usualMs = new Map<RequestKind, number>()
   #progressUntilMs = -Infinity
   #windowMs = 0
