@@ -1,6 +1,6 @@
 // Finds the state that a member has distrusted and not replaced, and verifies a copy of it. If all members distrusted
 // their states together, these are the only data left.
-import { existsSync, promises as fs } from 'node:fs'
+import { existsSync, promises as fs, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { recordHash, rowHash } from '../kv/digest.ts'
 import type { KvMeta } from '../kv/types.ts'
@@ -9,7 +9,7 @@ import type { EntryId } from '../raft/index.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
-import { SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
+import { isFileFault, SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
 import { PointerFile } from '../storage/state-db/disk/pointer-file.ts'
 import { verifyState } from '../storage/state-db/verify.ts'
 import { hasEntry } from '../storage/wal/open-raft-log.ts'
@@ -19,61 +19,73 @@ interface DistrustedState {
   readonly reason: string
 }
 
-/** Lists the newest state first. There are two only if another fault occurred while the member was waiting. */
+/** Includes states that the node could not open, and would distrust if it had a peer. */
 export async function findDistrusted(group: string): Promise<DistrustedState[]> {
   const { state, isWaiting, distrusted } = (await new PointerFile(nodeFileSystem, group).read()) ?? {}
-  if (state === undefined) {
-    const names = existsSync(`${group}/state`) ? await fs.readdir(`${group}/state`) : []
-    const reason = `${group}/pointer is missing, but a state exists`
-    // Of several states, any could be the one that the pointer file had rejected.
-    return names.length === 1 ? [{ path: `${group}/state/${names[0]}`, reason }] : []
-  }
-  if (distrusted === undefined || (isWaiting !== true && distrusted.state !== state)) return []
-  const found = [{ path: `${group}/state/${distrusted.state}`, reason: distrusted.reason }]
-  if (isWaiting === true) {
-    const path = `${group}/${SET_ASIDE.directory}`
-    const stored = (await readSmallFile(nodeFileSystem, `${path}/${SET_ASIDE.reasonFile}`)) as object | undefined
-    // Releases up to 0.7.0 store no reason there, and the directory may be left from an earlier occurrence.
+  const names = existsSync(`${group}/state`) ? await fs.readdir(`${group}/state`) : []
+  const all = (reason: string): DistrustedState[] => names.map((name) => ({ path: `${group}/state/${name}`, reason }))
+  if (state === undefined) return withOwnReasons(all(`${group}/pointer is missing, but a state exists`))
+  if (isWaiting === true && distrusted !== undefined) {
+    // Releases up to 0.7.0 store no reason in that directory, which may be left from an earlier occurrence.
     const reason = distrusted.earlierAtMs === undefined ? distrusted.reason : 'the reason is unknown'
-    found.push({ path, reason, ...stored })
+    return withOwnReasons([{ path: `${group}/${SET_ASIDE.directory}`, reason }, ...all(distrusted.reason)])
   }
-  return found.filter(({ path }) => existsSync(path))
+  const path = `${group}/state/${state}`
+  if (distrusted?.state === state) return withOwnReasons([{ path, reason: distrusted.reason }])
+  const isDamaged = existsSync(path) && (await manifestsWithoutCurrent(path)).length > 0
+  return isDamaged ? [{ path, reason: `the state in ${path} is damaged: CURRENT is missing` }] : []
+}
+
+/** Prefers the reason that a state stores. One without a reason may be a copy of another, so it shares any verdict. */
+async function withOwnReasons(candidates: readonly DistrustedState[]): Promise<DistrustedState[]> {
+  const states = candidates.filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isDirectory())
+  const files = states.map(({ path }) => readSmallFile(nodeFileSystem, `${path}/${SET_ASIDE.reasonFile}`))
+  const own = (await Promise.all(files)).map((file) => (file as { reason: string } | undefined)?.reason)
+  const verdict = own.find((reason) => reason !== undefined && !isFileFault(reason))
+  return states.map(({ path, reason }, nth) => ({ path, reason: own[nth] ?? verdict ?? reason }))
+}
+
+interface VerifiedState {
+  readonly meta: KvMeta
+  readonly reason: string
 }
 
 /**
- * Copies the distrusted state of the group `from` into the group `to`, as its current state. Returns undefined if there
- * is none, and rejects if it fails verification.
+ * Copies the latest distrusted state of the group `from` into the group `to`, as its current state. Returns undefined
+ * if there is none, and rejects if none passes verification.
  */
-export async function copyDistrusted(
-  from: string,
-  to: string,
-): Promise<{ readonly meta: KvMeta; readonly reason: string } | undefined> {
+export async function copyDistrusted(from: string, to: string): Promise<VerifiedState | undefined> {
+  const [trial, everything] = [`${to}/trial`, { recursive: true, force: true }]
+  let best: VerifiedState | undefined
   let failure: unknown
   for (const { path, reason } of await findDistrusted(from)) {
-    try {
-      await fs.cp(path, `${to}/state/1`, { recursive: true, mode: fs.constants.COPYFILE_FICLONE })
-      await addMissingCurrent(`${to}/state/1`)
-      const meta = await verifyState(to, path, { recordDigest: recordHash, rowDigest: rowHash })
-      // The empty state with which a member waits is of no use.
-      if (meta.index > 0) {
-        await new PointerFile(nodeFileSystem, to).write({ state: 1, pendingMarker: undefined, receivedIndex: 0 })
-        return { meta, reason }
-      }
-    } catch (error) {
-      failure = error
+    const meta = await verifyCopy(path, trial).catch((error: unknown) => void (failure ??= error))
+    // This also skips the empty state with which a member waits.
+    if (meta !== undefined && meta.index > (best?.meta.index ?? 0)) {
+      best = { meta, reason }
+      await fs.rm(`${to}/state`, everything)
+      await fs.rename(`${trial}/state`, `${to}/state`)
+      await new PointerFile(nodeFileSystem, to).write({ state: 1, pendingMarker: undefined, receivedIndex: 0 })
     }
-    await fs.rm(`${to}/state`, { recursive: true, force: true })
+    await fs.rm(trial, everything)
   }
-  if (failure !== undefined) throw failure
-  return undefined
+  if (best === undefined && failure !== undefined) throw failure
+  return best
 }
 
-/** LevelDB's file CURRENT holds only the name of the manifest. */
-async function addMissingCurrent(state: string): Promise<void> {
-  for (const name of await fs.readdir(state, { recursive: true })) {
-    const current = join(state, dirname(name), 'CURRENT')
-    if (/MANIFEST-\d+$/.test(name) && !existsSync(current)) await fs.writeFile(current, `${basename(name)}\n`)
-  }
+async function verifyCopy(path: string, group: string): Promise<KvMeta> {
+  const copy = `${group}/state/1`
+  await fs.cp(path, copy, { recursive: true, mode: fs.constants.COPYFILE_FICLONE })
+  await fs.rm(`${copy}/${SET_ASIDE.reasonFile}`, { force: true })
+  for (const manifest of await manifestsWithoutCurrent(copy))
+    await fs.writeFile(join(dirname(manifest), 'CURRENT'), `${basename(manifest)}\n`)
+  return verifyState(group, path, { recordDigest: recordHash, rowDigest: rowHash })
+}
+
+/** LevelDB's file CURRENT holds only the name of the manifest. Partitions with a suffix are not in use. */
+async function manifestsWithoutCurrent(state: string): Promise<string[]> {
+  const names = (await fs.readdir(state, { recursive: true })).filter((name) => /^[^.]*MANIFEST-\d+$/.test(name))
+  return names.map((name) => join(state, name)).filter((path) => !existsSync(join(dirname(path), 'CURRENT')))
 }
 
 /** A state that has lost its last batches passes every other check. Only the log can place it and complete it. */

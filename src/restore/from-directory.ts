@@ -123,8 +123,10 @@ export async function usableState(group: string): Promise<number> {
   const pointer = await new PointerFile(nodeFileSystem, group).read()
   const exists = pointer !== undefined && (await isDirectory(`${group}/state/${pointer.state}`))
   if (!exists) throw new DataDirectoryError('INCOMPLETE', `${group} has no state`)
-  const { distrusted, state } = pointer
-  if (distrusted?.state === state)
+  const { state, isWaiting } = pointer
+  const isEmpty = isWaiting === true && pointer.distrusted?.state !== state
+  const [distrusted] = isEmpty ? [] : await findDistrusted(group)
+  if (distrusted !== undefined)
     throw new DataDirectoryError(
       'INCOMPLETE',
       `the state in ${group} is not trusted: ${distrusted.reason}. Use the directory of another member`,

@@ -43,6 +43,17 @@ export interface FileSystem {
 /** The directory part of a path that contains a slash. */
 export const directoryOf = (path: string): string => path.slice(0, Math.max(path.lastIndexOf('/'), 1))
 
+/** The total size of these files and directories. Missing ones count as empty. */
+export async function totalBytes(fileSystem: FileSystem, paths: readonly string[]): Promise<number> {
+  let bytes = 0
+  for (const path of paths) {
+    const { isDirectory = false, sizeBytes = 0 } = (await fileSystem.stat(path)) ?? {}
+    const entries = isDirectory ? (await fileSystem.readDirectory(path)).map((name) => `${path}/${name}`) : []
+    bytes += sizeBytes + (await totalBytes(fileSystem, entries))
+  }
+  return bytes
+}
+
 /** Reads a whole file into memory. Returns undefined if it does not exist. */
 export async function readWholeFile(fileSystem: FileSystem, path: string): Promise<Buffer | undefined> {
   if ((await fileSystem.stat(path)) === undefined) return undefined

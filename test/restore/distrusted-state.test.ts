@@ -99,6 +99,18 @@ describe.each([
   ['was set aside by an earlier release', () => setAside(FAULT).then(() => remove(join(kept, 'reason'))), FAULT],
   ['has outlasted a second fault', () => setAside(FAULT).then(() => lose('pointer')), FAULT],
   ['has lost CURRENT', () => lose('state/1/CURRENT'), 'it is missing'],
+  ['has lost CURRENT on a single node', async () => remove(join(group, 'state/1/records/0-0/CURRENT')), 'CURRENT'],
+  ['has lost CURRENT and its pointer file', () => (remove(join(group, 'pointer')), lose('state/1/CURRENT')), 'pointer'],
+  [
+    'has lost its pointer file beside a previous state',
+    () => {
+      fs.renameSync(join(group, 'state/1'), join(group, 'state/2'))
+      copy(join(outdated, 'groups/0/state/1'), join(group, 'state/1'))
+      fs.mkdirSync(join(group, 'state/3'))
+      return lose('pointer')
+    },
+    'pointer is missing',
+  ],
   ['has lost its pointer file', () => lose('pointer'), 'pointer is missing'],
   ['has lost its pointer file on a single node', async () => remove(join(group, 'pointer')), 'pointer is missing'],
 ])('a state that %s', (_, prepare, reason) => {
@@ -138,6 +150,17 @@ it.each(VERDICTS)('recover never offers a state after the verdict "%s", and rest
   await lose('pointer')
   await expectNoOffer(verdict)
   expect((await restore('--accept-distrusted')).stderr).toMatch(new RegExp(`${verdict}.*may still be wrong`))
+})
+
+it('a verdict outlasts the pointer file, and covers copies of the state', async () => {
+  copy(join(group, 'state/1'), join(source, 'copy'))
+  await openAsMember(VERDICTS[0])
+  fs.renameSync(join(source, 'copy'), join(group, 'state/2'))
+  remove(join(group, 'pointer'))
+  await expectNoOffer(VERDICTS[0])
+  await openAsMember()
+  remove(join(kept, 'records'))
+  await expectNoOffer(VERDICTS[0])
 })
 
 it('recover does not offer an unlabelled state that may be from an earlier occurrence', async () => {

@@ -18,7 +18,7 @@ import type {
 } from '../../node/ports.ts'
 import type { LogIndex, SnapshotMeta } from '../../raft/types.ts'
 import { DAMAGE_ADVICE, FileSystemError } from '../errors.ts'
-import type { FileSystem } from '../file-system.ts'
+import { totalBytes, type FileSystem } from '../file-system.ts'
 import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import { EngineLimiter } from './disk/engine-limiter.ts'
 import type { EngineStore, StateEngine } from './disk/engine.ts'
@@ -30,6 +30,7 @@ import {
   isFileFault,
   isRepeated,
   LAST_RESORT,
+  SET_ASIDE,
   checkNotRepeated,
   repeatedCorruptionError,
 } from './disk/distrust.ts'
@@ -142,7 +143,7 @@ async function markDistrusted(
   pointer: StatePointer | undefined,
   reason: string,
 ): Promise<StatePointer> {
-  const state = pointer?.state ?? Math.max(1, ...(await options.store.list()))
+  const state = pointer?.state ?? (await likelyCurrent(options.store))
   const found = distrusted(state, reason, pointer?.distrusted)
   const next = {
     state,
@@ -158,6 +159,13 @@ async function markDistrusted(
   return next
 }
 
+/** Copies and unfinished snapshots have higher numbers than the current state. */
+async function likelyCurrent(store: EngineStore): Promise<number> {
+  const numbers = await store.list()
+  for (const number of numbers) if (!(await store.isBlank(number))) return number
+  return numbers[0] ?? 1
+}
+
 /**
  * Replaces a distrusted state with an empty one. An older release that ignores `isWaiting` rebuilds the empty state
  * from the log or requests a snapshot.
@@ -165,8 +173,10 @@ async function markDistrusted(
 async function replace({ options, pointerFile }: OpenContext, given: StatePointer): Promise<StatePointer> {
   // The state of an earlier occurrence has had its replacement, unless the node was still waiting for it.
   if (given.isWaiting !== true) await options.store.removeSetAside()
-  const state = given.state + 1
-  if ((await options.store.list()).includes(state)) await options.store.remove(state)
+  const numbers = await options.store.list()
+  // After the loss of the pointer file, any of them may be the last copy.
+  const state = 1 + Math.max(given.state, ...(given.isWaiting === true ? numbers : []))
+  if (numbers.includes(state)) await options.store.remove(state)
   await createEmpty(options, state)
   const next = {
     state,
@@ -189,8 +199,10 @@ async function openAt({ options, pointerFile, limiter }: OpenContext, pointer: S
   }
   for (const number of numbers) {
     if (number === state) continue
-    if (isWaiting && number === pointer.distrusted?.state) await store.setAside(number, pointer.distrusted.reason)
-    else if (!isWaiting || number > state) {
+    if (isWaiting && number === pointer.distrusted?.state) {
+      await store.label?.(number, pointer.distrusted.reason)
+      await store.setAside(number)
+    } else if (!isWaiting || number > state) {
       options.logger.info({ leftover: store.describe(number) }, 'removing an unused state from an earlier run')
       await store.remove(number)
     }
@@ -210,9 +222,14 @@ async function openAt({ options, pointerFile, limiter }: OpenContext, pointer: S
  * Called if there is no pointer file. Removes the leftovers of an interrupted first start, and throws if any other
  * state exists.
  */
-async function checkUnused({ store, initial }: StateStorageOptions, path: string): Promise<void> {
+async function checkUnused(
+  { store, initial, fileSystem, directory }: StateStorageOptions,
+  path: string,
+): Promise<void> {
   for (const number of await store.list()) {
-    if (number !== 1 || !(await isUnused(store, initial.meta.index))) {
+    // A first start creates the vote file after the pointer file.
+    const hasStarted = (await fileSystem.stat(`${directory}/vote`)) !== undefined
+    if (hasStarted || number !== 1 || !(await isUnused(store, initial.meta.index))) {
       throw new StateDirectoryError(
         'INCOMPLETE',
         `${path} is missing, but ${store.describe(number)} holds a state. Nothing was changed. ${DAMAGE_ADVICE}`,
@@ -370,6 +387,8 @@ class StateDirectory implements StateStorage {
       return isFileFault(reason) ? pointer : { ...pointer, distrusted: { ...earlier, reason } }
     })
     const found = this.#pointer.distrusted!
+    // A verdict must outlast the pointer file.
+    if (!isFileFault(reason)) await this.#changes.run(async () => this.#options.store.label?.(found.state, reason))
     if (isRepeated(found)) throw repeatedCorruptionError(found)
   }
 
@@ -377,7 +396,9 @@ class StateDirectory implements StateStorage {
     for (const receiver of this.#receivers) if (receiver.isOver) this.#receivers.delete(receiver)
     if (this.#receivers.size >= RECEIVERS_MAX) throw new Error(`already receiving ${RECEIVERS_MAX} snapshots`)
     const { store, recordDigest, rowDigest } = this.#options
-    const makeRoom = (): Promise<void> => this.#makeRoom(FREE_BYTES_MIN.whileReceiving)
+    // Deleting a small state gains little, so it stays until the disk is nearly full.
+    const keptBytes = this.isWaiting ? await this.#keptBytes() : 0
+    const makeRoom = (): Promise<void> => this.#makeRoom(Math.min(keptBytes, FREE_BYTES_MIN.whileReceiving))
     if (this.isWaiting) await makeRoom()
     const number = this.#numbers.next()
     const engine = await store.open(number, 'new')
@@ -389,6 +410,12 @@ class StateDirectory implements StateStorage {
       finish: () => receiver.finish(),
       abort: () => receiver.abort(),
     }
+  }
+
+  #keptBytes(): Promise<number> {
+    const { store, fileSystem, directory } = this.#options
+    const inPlace = this.#kept.map((number) => store.describe(number))
+    return totalBytes(fileSystem, [`${directory}/${SET_ASIDE.directory}`, ...inPlace])
   }
 
   /** Deletes the distrusted states if less than `freeBytesMin` is free. */

@@ -174,7 +174,8 @@ async function replace() {
 
 describe('the last copy', () => {
   it.each([
-    [1, [true, false, false]],
+    [0, [true, false, false]],
+    [10, [true, true, false]],
     [500, [true, true, false]],
     [2_000, [true, true, true]],
   ])('with %i MiB free, exists while waiting, while receiving and afterwards: %j', async (free, expected) => {
@@ -190,7 +191,7 @@ describe('the last copy', () => {
 
   it('gives way to a snapshot that fills the disk', async () => {
     await distrust('first')
-    setFree(MiB).mockResolvedValueOnce(500 * MiB)
+    setFree(1_000).mockResolvedValueOnce(500 * MiB)
     await receive()
     expect(keptReason()).toBe(false)
   })
@@ -219,7 +220,7 @@ describe('the last copy', () => {
     await fs.mkdir(pathOf('state/2'))
     await fs.rm(pathOf('pointer'))
     await reopen()
-    expect(await fs.readdir(pathOf('state'))).toEqual(['1', '3'])
+    expect(await fs.readdir(pathOf('state'))).toEqual(['2', '3'])
     await replace()
     expect(await open.finishErasure(1)).toBe(true)
     expect([await fs.readdir(pathOf('state')), keptReason()]).toEqual([['4'], false])

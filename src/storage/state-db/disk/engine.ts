@@ -140,8 +140,10 @@ export interface EngineStore {
   isTorn?(number: number): Promise<boolean>
   /** Syncs the directories of a complete, closed state. */
   sync(number: number): Promise<void>
-  /** Moves a distrusted state out of the list, with the reason. Does nothing if another one is already set aside. */
-  setAside(number: number, reason: string): Promise<void>
+  /** Stores in a state why it is distrusted. A file fault never replaces an earlier reason. */
+  label?(number: number, reason: string): Promise<void>
+  /** Moves a distrusted state out of the list. Does nothing if another one is already set aside. */
+  setAside(number: number): Promise<void>
   /** Removes the state kept by `setAside`, if any. */
   removeSetAside(): Promise<void>
   /** Removes a state. Does nothing if it does not exist. */

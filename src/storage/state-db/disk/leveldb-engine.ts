@@ -7,7 +7,7 @@ import { FileSystemError } from '../../errors.ts'
 import { directoryOf, type FileSystem } from '../../file-system.ts'
 import { explainLockFailure } from '../../leveldb-lock-error.ts'
 import { replaceSmallFile } from '../../small-file.ts'
-import { SET_ASIDE } from './distrust.ts'
+import { isFileFault, SET_ASIDE } from './distrust.ts'
 import {
   bytesOfRows,
   ROWS_BYTES,
@@ -393,9 +393,14 @@ export class LevelDbStore implements EngineStore {
       await this.#fileSystem.syncDirectory(directory)
   }
 
-  async setAside(number: number, reason: string): Promise<void> {
+  async label(number: number, reason: string): Promise<void> {
+    const path = `${this.describe(number)}/${SET_ASIDE.reasonFile}`
+    if (isFileFault(reason) && (await this.#fileSystem.stat(path)) !== undefined) return
+    await replaceSmallFile(this.#fileSystem, path, { reason })
+  }
+
+  async setAside(number: number): Promise<void> {
     if ((await this.#fileSystem.stat(this.#setAsidePath)) !== undefined) return
-    await replaceSmallFile(this.#fileSystem, `${this.describe(number)}/${SET_ASIDE.reasonFile}`, { reason })
     await this.#fileSystem.rename(this.describe(number), this.#setAsidePath)
     await this.#fileSystem.syncDirectory(directoryOf(this.#directory))
     await this.#fileSystem.syncDirectory(this.#directory)

@@ -72,7 +72,9 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S10b',
     what: 'any offer of a snapshot deletes the last copy',
-    patches: [src('storage/state-db/state-storage.ts', 'FREE_BYTES_MIN.whileReceiving', 'Infinity')],
+    patches: [
+      src('storage/state-db/state-storage.ts', 'Math.min(keptBytes, FREE_BYTES_MIN.whileReceiving)', 'Infinity'),
+    ],
     ...onDisk(KEPT, '500 MiB'),
   },
   {
