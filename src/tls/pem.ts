@@ -1,9 +1,8 @@
 // Reads an input that is PEM text or the path of a PEM file, and splits it into blocks. Messages never contain the
 // input, because any input may be a private key, except for a path that cannot be one.
-import { readFileSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
 import { getSystemErrorMap } from 'node:util'
-import { isEvidentPath } from '../secret-files.ts'
+import { decodeSecretText } from '../lib/file-text.ts'
+import { isEvidentPath, readSecretFile, readSecretFileSync } from '../secret-files.ts'
 
 /** An input is unusable. The message names the input and says what is wrong with it. */
 export class PemError extends Error {
@@ -38,18 +37,15 @@ export const isPemPath = (value: string | Uint8Array | undefined): boolean =>
   typeof value === 'string' && !unwrapped(value).includes(BEGIN)
 
 /** Windows tools write byte-order marks and UTF-16. */
-function textOf(content: string | Uint8Array): string {
-  const bytes = Buffer.from(content)
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe
-  return unwrapped(bytes.toString(isUtf16 ? 'utf16le' : 'utf8').replaceAll('\ufeff', ''))
-}
+const textOf = (content: string | Uint8Array): string =>
+  unwrapped(decodeSecretText(Buffer.from(content)).replaceAll('\ufeff', ''))
 
 /** Reads PEM text, or the file that `value` names. Throws a {@link PemError}. */
 export function readPem(name: string, value: string | Uint8Array): PemInput {
   if (typeof value === 'string' && value.trim() === '') throw new PemError(`${name} is empty; pass PEM text or a path`)
   if (typeof value !== 'string' || !isPemPath(value)) return { name, text: textOf(value) }
   try {
-    return { name, text: textOf(readFileSync(value)) }
+    return { name, text: textOf(readSecretFileSync(value)) }
   } catch (error) {
     throw unreadable(name, value, error)
   }
@@ -60,15 +56,15 @@ export async function readPemFile(name: string, path: string): Promise<PemInput>
   if (!isPemPath(path))
     throw new PemError(`${name} must be the path of a file, but it is PEM text. Write the text to a file`)
   try {
-    return { name: path, text: textOf(await readFile(path)) }
+    return { name: path, text: textOf(await readSecretFile(path)) }
   } catch (error) {
     throw unreadable(name, path, error)
   }
 }
 
-/** Does not use the message of `error`, or keep it as the cause, because it contains the path. */
 function unreadable(name: string, path: string, error: unknown): PemError {
-  const { code, errno = 0 } = error as NodeJS.ErrnoException
+  const { code, errno = 0, message } = error as NodeJS.ErrnoException
+  if (path === '-' || code === 'EFBIG') return new PemError(`${name} cannot be read: ${message}`)
   const reason = getSystemErrorMap().get(errno)?.join(': ') ?? code
   const subject = isEvidentPath(path)
     ? `'${path}'`

@@ -1,6 +1,7 @@
 // Requests temporary credentials from their issuer. No error contains a token or any part of the credentials.
 import { messageOf } from '../../lib/errors.ts'
 import { withoutToken } from '../../lib/secrets.ts'
+import { decodeSecretText } from '../../lib/file-text.ts'
 import { readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { request } from './http-request.ts'
@@ -49,7 +50,7 @@ export async function requestCredentials(issuer: RoleIssuer, signal?: AbortSigna
 /** The file is read for every request, because the platform rotates the token. */
 async function readToken(issuer: RoleIssuer): Promise<string | undefined> {
   if (issuer.tokenFile === undefined) return issuer.kind === 'container' ? issuer.token : undefined
-  const token = (await readSecretFile(issuer.tokenFile).catch(unreadableToken)).toString().trim()
+  const token = decodeSecretText(await readSecretFile(issuer.tokenFile).catch(unreadableToken)).trim()
   if (token === '') throw new Error(`the token file ${issuer.tokenFile} is empty`)
   return token
 }

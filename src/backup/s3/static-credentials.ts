@@ -1,5 +1,6 @@
 // Reads credentials from the standard AWS environment variables or credentials file.
 import { join } from 'node:path'
+import { decodeSecretText } from '../../lib/file-text.ts'
 import { isEvidentPath, readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
 import type { S3Credentials } from './s3-client.ts'
@@ -26,7 +27,7 @@ export async function staticCredentials(env: Environment): Promise<S3Credentials
   const profile = env['AWS_PROFILE'] || 'default'
   let text: string
   try {
-    text = (await readSecretFile(file)).toString()
+    text = decodeSecretText(await readSecretFile(file))
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     const shown = file !== named || isEvidentPath(file) ? file : 'the file named by AWS_SHARED_CREDENTIALS_FILE'

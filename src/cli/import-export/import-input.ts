@@ -1,5 +1,5 @@
 // Detects the text encoding and the format of an import from its content.
-import { encodingOf } from '../../server/config/file-text.ts'
+import { encodingOf } from '../../lib/file-text.ts'
 import { ArrayReader, EtcdReader } from './import-documents.ts'
 import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { FlatReader } from './import-flat.ts'

@@ -2,6 +2,7 @@
 // token, so that the token can be rotated without a restart.
 import { resolve } from 'node:path'
 import { messageOf } from '../../lib/errors.ts'
+import { decodeSecretText } from '../../lib/file-text.ts'
 import { readSecretFileSync } from '../../secret-files.ts'
 import { argumentError } from '../errors/client-error.ts'
 import type { ClientOptions } from '../options/options.ts'
@@ -104,11 +105,11 @@ class TokenFile implements TokenSource {
 function readToken(path: string): string {
   let text: string
   try {
-    text = readSecretFileSync(path).toString()
+    text = decodeSecretText(readSecretFileSync(path))
   } catch (error) {
     throw argumentError('BAD_PARAMETER', `the token file cannot be read: ${messageOf(error)}`)
   }
-  return checked(text.replace(/^\ufeff/, '').trim(), `the file ${path}`)
+  return checked(text.trim(), `the file ${path}`)
 }
 
 /** Checks that the token is a valid header value. The error message must not include the token. */

@@ -2,7 +2,7 @@
 import { messageOf } from '../../lib/errors.ts'
 import { countMembers, scanJson } from '../../lib/json-members.ts'
 import { isEvidentPath, readSecretFileSync } from '../../secret-files.ts'
-import { decodeFileText, FileTextError } from './file-text.ts'
+import { decodeFileText, FileTextError } from '../../lib/file-text.ts'
 import { SETTING_NAMES, type ConfigInput } from './settings.ts'
 import { pathOf } from './raw-values.ts'
 

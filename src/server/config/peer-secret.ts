@@ -2,7 +2,7 @@
 // users can see a process's arguments.
 import { messageOf } from '../../lib/errors.ts'
 import { readSecretFileSync } from '../../secret-files.ts'
-import { encodingOf } from './file-text.ts'
+import { encodingOf } from '../../lib/file-text.ts'
 import type { MergedSettings } from './sources.ts'
 import type { ConfigInput } from './settings.ts'
 

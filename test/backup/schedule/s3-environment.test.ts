@@ -36,6 +36,14 @@ test('picks up changes to the credentials file at run time', async () => {
   expect(await backend.get('a')).toEqual(CONTENT)
 })
 
+test.each(['utf8', 'utf16le'])('reads a credentials file in %s with a byte-order mark', async (encoding) => {
+  const { file, open } = await environment()
+  writeFileSync(file, `\ufeff${section('default', sessionToken)}`, encoding)
+  const backend = await open()
+  await backend.put('a', CONTENT)
+  expect(await backend.get('a')).toEqual(CONTENT)
+})
+
 test('a node starts before the credentials file exists', async () => {
   const { file, open } = await environment()
   const notices = []

@@ -25,6 +25,9 @@ export function decodeFileText(bytes: Uint8Array): string {
   }
 }
 
+/** Like {@link decodeFileText}, but replaces invalid bytes, because an error would reveal them. */
+export const decodeSecretText = (bytes: Uint8Array): string => new TextDecoder(encodingOf(bytes)).decode(bytes)
+
 /** Detects UTF-16 by its byte-order mark, or by the zero byte in a leading ASCII character. */
 export function encodingOf(bytes: Uint8Array): Encoding {
   const [first, second] = bytes

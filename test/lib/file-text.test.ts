@@ -1,6 +1,6 @@
 // Tests the decoding of text files as saved by editors, PowerShell and legacy tools.
 import { describe, expect, it } from 'vitest'
-import { decodeFileText, FileTextError } from '../../../src/server/config/file-text.ts'
+import { decodeFileText, FileTextError } from '../../src/lib/file-text.ts'
 
 const TEXT = '{"key": "größe/日本/🙂"}\r\n'
 
