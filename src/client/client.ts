@@ -5,7 +5,8 @@ import { purge, purgeStatus } from './history/purge.ts'
 import type { PurgeStatus, PurgeResult } from '../api/json/purge.ts'
 import type { ClusterStatus, NodeStatus, VersionInfo } from '../api/json/status.ts'
 import type { LeaseSummary } from '../api/json/coordination.ts'
-import { successfulJson, type DeleteResult, type PutResult } from './connection/responses.ts'
+import { parseNodeJson } from './connection/admin-responses.ts'
+import type { DeleteResult, PutResult } from './connection/responses.ts'
 import { ClientAuth } from './cluster/client-auth.ts'
 import { ClientStores } from './cluster/client-stores.ts'
 import { ShardSet } from './cluster/shards.ts'
@@ -349,7 +350,7 @@ export class Client {
   async txnDocument(document: object, options: NotedOptions = {}): Promise<Readonly<Record<string, unknown>>> {
     checkOptions(options, ALLOWED.noted)
     checkObject(document, 'the document of a transaction')
-    return this.#core.runWrite(jsonRequest('txn', '/v1/txn', document, successfulJson), options)
+    return this.#core.runWrite(jsonRequest('txn', '/v1/txn', document, parseNodeJson), options)
   }
 
   /**

@@ -15,12 +15,26 @@ LOCAL_CLUSTER = "http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:77
 ENDPOINTS = os.environ.get("QUORATE_ENDPOINTS", LOCAL_CLUSTER).split(",")
 
 
+def send(message):
+    """Raises HTTPError only for a node's response. A proxy's 404 says nothing about a key."""
+    try:
+        # An idle watch receives an event every five seconds, so this timeout suits it too.
+        response = urlopen(message, timeout=16)
+    except HTTPError as error:
+        if "Quorate-Node" in error.headers:
+            raise
+        response = error
+    if "Quorate-Node" not in response.headers:
+        response.close()
+        raise ConnectionError(f"a proxy responded with status {response.status} instead of a node")
+    return response
+
+
 def request(method, path, headers, body=None):
     """Tries the nodes in turn, and returns the first successful response."""
     for endpoint in islice(cycle(ENDPOINTS), 15):
         try:
-            # An idle watch receives an event every five seconds, so this timeout suits it too.
-            return urlopen(Request(endpoint + path, body, headers, method=method), timeout=16)
+            return send(Request(endpoint + path, body, headers, method=method))
         except HTTPError as error:
             if error.code not in (429, 503, 504):
                 raise

@@ -2,8 +2,10 @@
 // different bytes.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { ClientCore } from '../core.ts'
+import { header, unexpected } from '../connection/responses.ts'
 import { readChunks } from '../connection/streams.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
+import type { TransportStream } from '../connection/transport.ts'
 import type { CallOptions } from '../options/options.ts'
 
 /** The node first copies its state, which can take a while on a slow disk. */
@@ -18,7 +20,11 @@ export async function* readBackup(core: ClientCore, options: CallOptions): Async
     query: [`timeout=${Math.min(Math.ceil(supervisor.newDeadline().leftMs), WIRE_LIMITS.timeoutMsMax)}ms`],
     headMsMax: SILENCE_MS_MAX,
     silenceMsMax: SILENCE_MS_MAX,
-    onHead: () => supervisor.markLive(),
+    onHead(head: TransportStream) {
+      if (header(head, 'quorate-node') === undefined && /html|json|text/.test(header(head, 'content-type') ?? ''))
+        throw unexpected({ ...head, body: new Uint8Array(0) }, 'the body is not a backup')
+      supervisor.markLive()
+    },
   }
   yield* supervisor.stream(
     () => readChunks(supervisor, request),

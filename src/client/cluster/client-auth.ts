@@ -8,7 +8,8 @@ import {
   type Self,
 } from '../../api/json/accounts.ts'
 import type { Account, AuthMode, ClusterRight, Grant, Role } from '../../api/auth.ts'
-import { parserOf, successfulJson } from '../connection/responses.ts'
+import { parseNodeJson } from '../connection/admin-responses.ts'
+import { parserOf } from '../connection/responses.ts'
 import type { ClientCore } from '../core.ts'
 import { jsonRequest, readRequest, WITHOUT_TIMEOUT } from '../connection/requests.ts'
 import { ALLOWED, checkObject, checkOptions } from '../options/option-checks.ts'
@@ -65,7 +66,7 @@ export class ClientAuth {
   async change(change: PermissionChange, options: CallOptions = {}): Promise<void> {
     checkOptions(options, ALLOWED.call)
     checkObject(change, 'a change of permissions')
-    await this.#core.run(jsonRequest('auth.change', '/v1/auth', change, successfulJson), options)
+    await this.#core.run(jsonRequest('auth.change', '/v1/auth', change, parseNodeJson), options)
   }
 
   /**

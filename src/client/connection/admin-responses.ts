@@ -1,7 +1,8 @@
 // Parses the responses of the administration routes, which older releases lack or fill in only partly.
+import type { JsonObject } from '../../lib/objects.ts'
 import { MembersAnswer } from '../../api/json/members.ts'
 import { ClusterAnswer, RaiseVersionAnswer, type ClusterStatus, type MemberStatus } from '../../api/json/status.ts'
-import { ResponseError, problem, unexpected, parseDocument, successfulJson } from './responses.ts'
+import { ResponseError, problem, successfulJson, unexpected, parseDocument } from './responses.ts'
 import type { TransportResponse } from './transport.ts'
 
 export function parseCluster(response: TransportResponse): ClusterStatus {
@@ -36,8 +37,19 @@ export function rejectMissingRoute(response: TransportResponse, why: string): vo
   throw new ResponseError({ ...failure, kind: 'CONFLICT', code: 'CONFLICT', status: 409, message })
 }
 
+/** Returns a JSON object whose shape is not checked, so that only the header shows that a node has sent it. */
+export function parseNodeJson(response: TransportResponse): JsonObject {
+  const body = successfulJson(response)
+  expectNode(response)
+  return body
+}
+
 export function parseTransfer(response: TransportResponse): void {
   // The body of a successful response is ignored.
   if (response.status < 200 || response.status >= 300) throw new ResponseError(problem(response))
+  expectNode(response)
+}
+
+function expectNode(response: TransportResponse): void {
   if (response.headers['quorate-node'] === undefined) throw unexpected(response, 'the header quorate-node is missing')
 }

@@ -4,7 +4,7 @@ import type { Attribution } from '../model/history.ts'
 import { Observable } from '../components/store.ts'
 import { read } from './health.ts'
 import { changeMetadata } from './change-metadata.ts'
-import { RequestError, write } from './request.ts'
+import { isNodeStatus, RequestError, write } from './request.ts'
 
 /** Incremented when the UI creates or deletes a key, so that lists reload. */
 export const listVersion = new Observable(0)
@@ -65,7 +65,7 @@ export async function readMetadata(key: UiKey, signal?: AbortSignal): Promise<Pi
   try {
     return metadataOf((await read(pathOf(key), { method: 'HEAD', signal })).headers)
   } catch (error) {
-    if (error instanceof RequestError && error.status === 404) return { revision: 0, ttlMs: undefined }
+    if (isNodeStatus(error, 404)) return { revision: 0, ttlMs: undefined }
     throw error
   }
 }

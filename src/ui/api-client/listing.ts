@@ -4,7 +4,7 @@ import { previewOf, attributionOf, type Attribution, type AttributionJson, type 
 import type { KeyScope } from '../model/grants.ts'
 import { readScopes } from './account.ts'
 import { readJson } from './health.ts'
-import { json, RequestError } from './request.ts'
+import { json, isNodeStatus } from './request.ts'
 
 /** A key or a folder. A folder's name ends with a slash and stands for all keys with that prefix. */
 export interface KeyListRow {
@@ -81,7 +81,7 @@ export async function listPage(prefix: UiKey, signal: AbortSignal, options: Page
 
 /** Rethrows the error of a listing, unless a permission was missing and parts of the prefix are readable. */
 async function readableParts(error: unknown, prefix: UiKey, signal: AbortSignal): Promise<KeyScope[]> {
-  const scopes = error instanceof RequestError && error.status === 403 ? await readScopes(prefix, signal) : []
+  const scopes = isNodeStatus(error, 403) ? await readScopes(prefix, signal) : []
   if (scopes.length === 0) throw error
   return scopes
 }

@@ -47,6 +47,10 @@ const proxyError = (status: number): RequestError =>
     outcome: 'unknown',
   })
 
+/** Whether the node responded with this status. That of a proxy says nothing about the data. */
+export const isNodeStatus = (error: unknown, status: number): boolean =>
+  error instanceof RequestError && error.code !== 'UNREACHABLE' && error.status === status
+
 /** How far the node's clock is ahead of the browser's. */
 let skewMs = 0
 /**
@@ -100,10 +104,12 @@ export async function request(path: string, options: ApiRequestOptions = {}): Pr
     clearTimeout(timer)
   }
   readClock(response)
-  if (response.ok) return response
-  const problem = (await response.json().catch(() => ({}))) as Record<string, unknown>
-  // HEAD responses have no body, so recognize the node by its header.
-  if (problem['code'] === undefined && !response.headers.has('Quorate-Node')) throw proxyError(response.status)
+  const hasNodeHeader = response.headers.has('Quorate-Node')
+  // Any body is a valid value, so only the header distinguishes one from a proxy's page. Other responses are parsed.
+  if (response.ok && (hasNodeHeader || !path.startsWith('/v1/kv64/'))) return response
+  const problem = ((await response.json().catch(() => null)) ?? {}) as Record<string, unknown>
+  // The errors of gateways may have a `code` too, and HEAD responses have no body.
+  if (problem['outcome'] === undefined && !hasNodeHeader) throw proxyError(response.status)
   if (response.status === 401) isLoginNeeded.set(true)
   throw new RequestError(response.status, problem)
 }

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -86,11 +87,16 @@ test('two instances share settings, hand over the job, and survive an outage', a
   expect(await late.stop('SIGINT')).toBe(0)
 })
 
-test('the Python example prints what its README shows, although its first endpoint is down', async (context) => {
+test('the Python example prints what its README shows, although proxies have no route and a node is down', async (context) => {
   const python = programFor(context, 'python3')
   const { cluster, env } = await startCluster()
   await cluster.node('n1').stop()
   await cluster.leader(cluster.nodes.slice(1))
+  const proxy = createServer(({ url }, response) => response.writeHead(Number(url.split('/')[1])).end('no route'))
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void proxy.close())
+  for (const status of [200, 404])
+    env.QUORATE_ENDPOINTS = `http://127.0.0.1:${proxy.address().port}/${status},${env.QUORATE_ENDPOINTS}`
   const { stdout } = await run(python, ['stock.py'], { cwd: example('python'), env })
   const [shown] = blocksOf(readPage('docs/examples/python/README.md'))
   expect(stdout.trim()).toBe(shown.text.trim())
