@@ -5,12 +5,16 @@ import { registerCompletion } from './completion/completion.ts'
 import { registerBackupCommands } from './backup/backup-commands.ts'
 import { registerDataCommands } from './data-commands.ts'
 import { registerDev } from './dev/dev.ts'
+import { processIo, type DataIo } from './shared/data-io.ts'
+import { checkHelpFlags } from './shared/help-flags.ts'
+import { withJsonStderr } from './shared/json-stderr.ts'
 import { withPathParsers } from './shared/data-options.ts'
 import { formatUsageErrors } from './shared/usage-errors.ts'
 import { exitWithNpmShell } from './npm-shell.ts'
 import { registerMapReduce } from './mapreduce/mapreduce-commands.ts'
 import { registerServe } from './serve/serve.ts'
 import { enableSourceMaps } from './source-maps.ts'
+import { rememberPipes } from '../secret-files.ts'
 import { VERSION } from '../version.ts'
 
 /** Exit code for invalid usage. shared/output.ts defines the others. */
@@ -29,7 +33,7 @@ Examples:
 Exit codes: 0 success, 1 not applied, 2 invalid usage, 3 not found, 4 precondition failed, 5 unavailable, 6 outcome unknown.`
 
 /** Builds the command tree without parsing any arguments. */
-export function buildProgram(): Command {
+export function buildProgram(io: DataIo = processIo()): Command {
   const program = new Command('quorate')
     .description('A replicated key-value store: Raft, LevelDB, plain HTTP, linearizable by default.')
     .version(VERSION, '-V, --version', 'print the version')
@@ -43,11 +47,11 @@ export function buildProgram(): Command {
   registerServe(program)
   registerDev(program)
   program.commandsGroup('Use a cluster:')
-  registerDataCommands(program)
+  registerDataCommands(program, io)
   program.commandsGroup('Compute:')
-  registerMapReduce(program)
+  registerMapReduce(program, io)
   program.commandsGroup('Back up and restore:')
-  registerBackupCommands(program)
+  registerBackupCommands(program, io)
   program.commandsGroup('Help:')
   registerCompletion(program)
   withPathParsers(program)
@@ -65,18 +69,26 @@ export async function main(argv: readonly string[]): Promise<void> {
   // When running from source, the TypeScript loader already maps stack traces.
   if (!import.meta.filename.endsWith('.ts')) enableSourceMaps()
   exitWithNpmShell()
-  const program = buildProgram()
-  formatUsageErrors(program, wantsJson(argv))
+  rememberPipes()
+  const isJson = wantsJson(argv)
+  // The listener of Node.js prints warnings as text.
+  if (isJson) process.removeAllListeners('warning')
+  const { io, flush } = withJsonStderr(processIo(), isJson)
+  const program = buildProgram(io)
+  formatUsageErrors(program, isJson)
   // Without a listener, `quorate --help | head -1` could end with a stack trace. Data commands report write errors
   // themselves.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') process.exitCode = 1
   })
   try {
+    checkHelpFlags(program, argv)
     await program.parseAsync([...argv], { from: 'user' })
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error
     // commander has already printed the message. --help and --version exit with 0.
     process.exitCode = error.exitCode === 0 ? 0 : EXIT_USAGE
+  } finally {
+    flush()
   }
 }

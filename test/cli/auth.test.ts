@@ -1,5 +1,6 @@
 // Tests `quorate auth` against a node: tokens are never lost or readable by other users, and `--json` and exit codes
 // agree with the text output.
+import { execFileSync } from 'node:child_process'
 import {
   closeSync,
   existsSync,
@@ -17,6 +18,7 @@ import pino from 'pino'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
+import { programFor } from '../support/programs.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 
@@ -31,19 +33,13 @@ const auth = (args, options) => {
   return run(['auth', ...args, '--endpoints', endpoint, '--timeout', '20s'], options)
 }
 
+/** `take` returns an error if the write fails. */
+const outputThat = (take) => ({ write: (chunk, done) => done(take(chunk)), on() {}, off() {} })
+
 /** Runs the command with stdout redirected to a file, like `> name` in a shell. */
 async function redirected(name, args) {
   const file = openSync(pathOf(name), 'w', 0o644)
-  const stdout = {
-    file,
-    write(chunk, done) {
-      writeFileSync(file, chunk)
-      done()
-      return true
-    },
-    on: () => undefined,
-    off: () => undefined,
-  }
+  const stdout = { ...outputThat((chunk) => writeFileSync(file, chunk)), file }
   return auth(args, { stdout }).finally(() => closeSync(file))
 }
 
@@ -112,6 +108,42 @@ describe('a new token', () => {
     expect(copies.map(modeOf)).toEqual([0o600])
   })
 
+  it('is delivered although its backup cannot be written', async () => {
+    // The name of the backup is too long.
+    const name = 'a'.repeat(250)
+    expect(await redirected(name, ['init'])).toMatchObject({
+      exitCode: 0,
+      stderr: expect.not.stringContaining('saved a'),
+    })
+    expect(await auth(['self', '--token-file', pathOf(name)])).toMatchObject({ exitCode: 0 })
+  })
+
+  it('is delivered although the mode of the file cannot be changed, as under sudo', async ({ skip }) => {
+    skip(!existsSync('/proc/self/status'), 'needs an empty file whose mode even root cannot change')
+    const file = openSync('/proc/self/status', 'r')
+    const stdout = { ...outputThat((chunk) => writeFileSync(pathOf('token'), chunk)), file }
+    const made = await auth(['init'], { stdout }).finally(() => closeSync(file))
+    expect(made).toMatchObject({ exitCode: 0, stderr: expect.stringMatching(/warning: .* run chmod 600/) })
+    expect(await auth(['self', '--token-file', pathOf('token')])).toMatchObject({ exitCode: 0 })
+  })
+
+  it('is not created if stdout is known to be unusable', async () => {
+    expect(await auth(['init'], { stdout: outputThat(() => new Error('EBADF')) })).toMatchObject({ exitCode: 1 })
+    expect(await auth(['init'])).toMatchObject({ exitCode: 0 })
+  })
+
+  it.each(['EPIPE', 'ENOSPC'])('is printed on stderr if stdout fails with %s', async (code) => {
+    const stdout = outputThat((chunk) => (chunk === '' ? null : Object.assign(new Error(code), { code })))
+    const admin = ['--token-file', pathOf('token')]
+    const peer = ['--peer', `127.0.0.1:${node.peerAddress.port}`, '--peer-secret-file', pathOf('secret')]
+    for (const args of [['init'], ['token', 'admin', ...admin], ['rescue', ...peer]]) {
+      const { exitCode, stderr } = await auth([...args, '--json'], { stdout })
+      expect(exitCode).toBe(6)
+      writeFileSync(pathOf('token'), JSON.parse(stderr).warning.split('store it now: ')[1])
+      expect(await auth(['self', ...admin])).toMatchObject({ exitCode: 0 })
+    }
+  })
+
   it('is not restored if it belongs to another store', async () => {
     writeFileSync(pathOf('admin.token.0123456789abcdef~'), 'qt_of-another-store\n')
     await auth(['init', '--output', pathOf('other.token')])
@@ -141,6 +173,38 @@ it('list shows missing permissions, except those that have since been granted', 
   expect(told).toMatch(/shop +write services\/web\/\* +1 +now/)
   await auth(['role', 'web', '--read', 'config/', '--write', 'services/web/', ...admin])
   expect((await auth(['list', ...admin])).stdout.toString()).not.toContain('would be rejected')
+})
+
+describe('replacing a role or the roles of an account', () => {
+  const asAdmin = (...args) => auth([...args, '--token-file', pathOf('admin.token')])
+  const WEB = ['role', 'web', '--read', "it's $a/", '--write', 'one=', '--lock', '', '--cluster', 'metrics']
+  beforeEach(async () => {
+    await auth(['init', '--output', pathOf('admin.token')])
+    for (const args of [WEB, ['role', 'other'], ['account', 'shop', 'admin', 'other']])
+      expect(await asAdmin(...args)).toMatchObject({ exitCode: 0, stderr: '' })
+  })
+
+  it.for([
+    ['role web --read prices/', /^web +read prices\/\*; read it's \$a\/\*; write one; lock everything; metrics$/m],
+    ['role web --remove', /^web +read it's \$a\/\*; write one; lock everything; metrics$/m],
+    ['account shop web', /^shop +web, admin, other$/m],
+    ['account shop --remove', /^shop +admin, other$/m],
+  ])('%s prints a command that restores what it has removed', async ([line, restored], context) => {
+    const { stderr } = await asAdmin(...line.split(' '))
+    const [, command] = /^warning: removed from .* run: quorate (.* --endpoints .*)\n$/.exec(stderr)
+    const words = execFileSync(programFor(context, 'sh'), ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' })
+    expect(await run(words.trimEnd().split('\n'))).toMatchObject({ exitCode: 0, stderr: '' })
+    expect(String((await asAdmin('list')).stdout)).toMatch(restored)
+  })
+
+  it('reports only what is no longer allowed', async () => {
+    const { stderr } = await asAdmin('role', 'web', '--read', 'it', '--write', 'o', '--lock', 'a', '--json')
+    expect(JSON.parse(stderr).warning).toMatch(/^removed from the role web: --lock '' --cluster metrics\. /)
+  })
+
+  it('warns about a prefix that was copied from the list with its *', async () => {
+    expect((await asAdmin(...WEB, '--read', 'config/*')).stderr).toContain('omit the *')
+  })
 })
 
 const rescue = (peer, secret) =>

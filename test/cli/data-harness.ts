@@ -6,8 +6,11 @@ import { registerDataCommands } from '../../src/cli/data-commands.ts'
 import { registerMapReduce } from '../../src/cli/mapreduce/mapreduce-commands.ts'
 import type { DataIo, OutputStream } from '../../src/cli/shared/data-io.ts'
 import { withPathParsers } from '../../src/cli/shared/data-options.ts'
+import { checkHelpFlags } from '../../src/cli/shared/help-flags.ts'
+import { withJsonStderr } from '../../src/cli/shared/json-stderr.ts'
 import type { StopSignal } from '../../src/cli/shared/signals.ts'
 import { formatUsageErrors } from '../../src/cli/shared/usage-errors.ts'
+import { rememberPipes } from '../../src/secret-files.ts'
 
 export interface Run {
   readonly stdout: Buffer
@@ -65,14 +68,18 @@ export async function run(args: readonly string[], options: RunOptions = {}): Pr
     },
     exitWith: (code) => (exitCode = code),
   }
+  rememberPipes()
+  const held = withJsonStderr(io, args.includes('--json'))
   try {
-    const program = programFor(io, (text) => (stderr += text))
+    const program = programFor(held.io, (text) => (stderr += text))
     formatUsageErrors(program, args.includes('--json'))
+    checkHelpFlags(program, args)
     await program.parseAsync([...args], { from: 'user' })
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error
     exitCode = error.exitCode === 0 ? 0 : 2
   }
+  held.flush()
   return { stdout: Buffer.concat(stdout), stderr, exitCode }
 }
 

@@ -1,6 +1,7 @@
 // Tests that every command uses the exit codes in docs/guides/command-line.md and prints only JSON with --json, with
 // and without a running node.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
@@ -107,6 +108,7 @@ const CALLS = [
   [['upgrade', 'status'], 0],
   [['upgrade', 'finish'], 0],
   [['backup', file('other')], 0],
+  [['backup', file('text'), '--all-stores'], 1],
   [['backup', 'list', file('none')], 1],
   [['backup', 'verify', file('backup')], 0],
   [['backup', 'verify', file('text')], 1],
@@ -129,6 +131,7 @@ async function codesOf(words, flags) {
   const json = await call('--json')
   const lines = `${json.stdout.toString()}\n${json.stderr}`.split('\n').filter((line) => line !== '')
   for (const line of lines) expect(() => JSON.parse(line), line).not.toThrow()
+  if (json.exitCode > 0 && json.stderr !== '') expect(JSON.parse(json.stderr)).toHaveProperty('error.code')
   // A command that needs no cluster returns without an explicit exit.
   return [plain, json].map(({ exitCode = 0 }) => exitCode)
 }
@@ -140,9 +143,29 @@ describe.concurrent('with a running node', () => {
   })
 })
 
+const REMOTE_CALLS = [
+  ...CALLS.filter(([words, exitCode]) => exitCode !== 2 && !LOCAL.test(`${words.join(' ')} `)),
+  ...NEED_A_NODE.map((words) => [words]),
+]
+
+describe.each([
+  [404, 'application/json', '{"code":"KEY_NOT_FOUND"}'],
+  [200, 'text/html', '<h1>Sign in</h1>'],
+  [200, 'application/json', '{}'],
+])('if only a proxy responds, with %i and %s', (status, type, body) => {
+  const proxy = createServer((_, response) => response.writeHead(status, { 'content-type': type }).end(body))
+  beforeAll(() => new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve)))
+  afterAll(() => void proxy.close())
+  it.concurrent.each(REMOTE_CALLS)('%j', async (words) => {
+    const flags = ['--endpoints', `http://127.0.0.1:${proxy.address().port}`, '--timeout', '200ms']
+    if (words.includes('--')) flags.push('--wait', '200ms')
+    // The proxy may have forwarded a write.
+    for (const code of await codesOf(words, flags)) expect(code).toBeOneOf(words[0] === 'get' ? [5] : [5, 6])
+  })
+})
+
 describe.concurrent('without a reachable node', () => {
-  const calls = CALLS.filter(([words, exitCode]) => exitCode !== 2 && !LOCAL.test(`${words.join(' ')} `))
-  it.each([...calls, ...NEED_A_NODE.map((words) => [words])])('%j', async (words) => {
+  it.each(REMOTE_CALLS)('%j', async (words) => {
     expect(await codesOf(words, ['--endpoints', nobody])).toEqual([5, 5])
   })
 })

@@ -343,6 +343,16 @@ describe('an export from', () => {
     expect(await imported(nothing)).toEqual(ok('0 keys written, 0 unchanged\n'))
   })
 
+  test.each([
+    [['ZGFyaw==', '', 'ODA4MA=='], true],
+    [['ZGFyaw==', 'light', 'ODA4MA=='], false],
+    [[''], false],
+  ])('without flags, the values %j are text; warns: %s', async (values, warns) => {
+    const { exitCode, stderr } = await imported(JSON.stringify(values.map((value, at) => ({ key: `k${at}`, value }))))
+    expect([exitCode, stderr.includes('add "flags": 0')]).toEqual([0, warns])
+    expect(Object.values(await content())).toEqual(values)
+  })
+
   test('Consul is an array', async () => {
     const entries = [
       { key: 'app/', flags: 0, value: '' },

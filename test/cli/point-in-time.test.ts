@@ -1,5 +1,6 @@
 // Tests parsing of points in time, in the local time zone.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { parseTimestamp } from '../../src/cli/backup/parse-timestamp.ts'
 import { localTime, parsePointInTime } from '../../src/cli/history/point-in-time.ts'
 
 const zone = process.env.TZ
@@ -39,7 +40,8 @@ it.each([
   ['jul 1, 10:30', '2026-07-01 10:30:00'],
   ['Dec 24', '2025-12-24 00:00:00'],
   ['24. december 2024 8:00', '2024-12-24 08:00:00'],
-])('%s is %s', (typed, expected) => {
+])('%s is %s', (typed, local) => {
+  const expected = local + (local.includes('-07-') ? '-04:00' : '-05:00')
   const { moment, text } = parsePointInTime(typed, now())
   expect(text).toBe(expected)
   expect(localTime(moment)).toBe(expected)
@@ -64,6 +66,18 @@ it.each([
     text: localTime(new Date(now().getTime() - agoMs)),
   })
 })
+
+it.each(['UTC', 'Europe/London', 'Europe/Berlin', 'America/St_Johns', 'Asia/Kathmandu', 'Pacific/Kiritimati'])(
+  'a time that is printed in %s means the same to the history commands and to restore',
+  (name) => {
+    process.env.TZ = name
+    for (let hour = 0; hour < 365 * 24; hour++) {
+      const atMs = Date.UTC(2025, 0, 1, hour, 30)
+      const text = localTime(new Date(atMs))
+      expect([parsePointInTime(text, now()).moment.getTime(), parseTimestamp(text)]).toEqual([atMs, atMs])
+    }
+  },
+)
 
 it('r812 is a revision', () => {
   expect(parsePointInTime(' R812 ', now())).toEqual({ moment: 812, text: 'revision 812' })

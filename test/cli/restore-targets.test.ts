@@ -2,7 +2,7 @@
 // wrong clocks.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { compressed } from '../../src/backup/format/compression.ts'
 import { preambleOf } from '../../src/backup/format/preamble.ts'
 import { Archive } from '../../src/backup/schedule/archive.ts'
@@ -219,4 +219,33 @@ it('rejects a time in the future, which indicates a wrong clock', async () => {
     exitCode: 2,
     error: expect.stringContaining('in the future'),
   })
+})
+
+it.each([
+  ['Asia/Tokyo', '', true],
+  ['Asia/Tokyo', 'Z', false],
+  ['UTC', '', false],
+])('in %s, a time with the zone %j is UTC; warns: %s', async (local, zone, warns) => {
+  vi.stubEnv('TZ', local)
+  onTestFinished(() => vi.unstubAllEnvs())
+  const made = await started()
+  await made.write(1, 3)
+  await made.segment(4)
+  const dataDir = join(temporaryDirectory(), 'n1')
+  const args = [
+    'restore',
+    made.directory,
+    '--data-dir',
+    dataDir,
+    '--name',
+    'n1',
+    '--copy',
+    '--at',
+    timeAt(2).replace('Z', zone),
+  ]
+  expect((await run(args)).stderr).toMatch(warns ? /^warning: .* read as UTC; .* --at \S+\+09:00\n$/ : /^$/)
+  expect((await contentOf(dataDir)).a).toBe('1')
+  // The directory is no longer empty.
+  const failure = JSON.parse((await run([...args, '--json'])).stderr)
+  expect(Object.keys(failure)).toEqual(warns ? ['error', 'messages'] : ['error'])
 })

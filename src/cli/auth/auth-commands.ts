@@ -2,7 +2,9 @@
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import { AUTH_NAME, AUTH_NAME_LENGTH_MAX } from '../../api/json/accounts.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { milliseconds, withCommonOptions, type CommonOptions } from '../shared/data-options.ts'
+import { flagOf, milliseconds, withCommonOptions, type CommonOptions } from '../shared/data-options.ts'
+import { shellQuote } from '../../platform/shell.ts'
+import { isPemPath } from '../../tls/pem.ts'
 import type { AccountOptions, RoleOptions, TokenOptions } from './auth.ts'
 import type { RescueOptions } from './rescue.ts'
 
@@ -33,7 +35,7 @@ Exit codes: 0 success, 1 accounts already exist, 5 cluster unavailable.`
 
 const ROLE_HELP = `
 The PREFIX '' matches everything. A PREFIX that ends with = matches exactly one key or lock. The command replaces all
-permissions of an existing role.
+permissions of an existing role. It prints any that it has removed, with the command that restores them.
 
 Examples:
   quorate auth role web --read config/ --write services/web/ --lock jobs/
@@ -43,6 +45,8 @@ Examples:
 ${EXIT_CODES}`
 
 const ACCOUNT_HELP = `
+The command prints any roles that it has removed, with the command that restores them.
+
 Examples:
   quorate auth account shop web reader
   quorate auth account ops admin                   the admin role has full access
@@ -164,7 +168,7 @@ function registerRole(auth: Command, io: DataIo): void {
     auth
       .command('role')
       .summary('create, replace or remove a role')
-      .description('Sets the permissions of a role.')
+      .description('Creates a role, or replaces all of its permissions.')
       .argument('<NAME>', 'the role', name)
       .option('--read <PREFIX>', 'allow reading and watching these keys (repeatable)', collect)
       .option('--write <PREFIX>', 'allow writing these keys (repeatable)', collect)
@@ -177,9 +181,9 @@ function registerRole(auth: Command, io: DataIo): void {
       .option('--remove', 'remove the role'),
   )
     .addHelpText('after', ROLE_HELP)
-    .action(async (role: string, options: RoleOptions) => {
+    .action(async (role: string, options: RoleOptions, command: Command) => {
       const { setRole } = await import('./auth.ts')
-      await setRole(io, role, options)
+      await setRole(io, role, options, connectionFlags(command))
     })
 }
 
@@ -187,16 +191,16 @@ function registerAccount(auth: Command, io: DataIo): void {
   withCommonOptions(
     auth
       .command('account')
-      .summary('create, update or remove an account')
-      .description('Sets the roles of an account.')
+      .summary('create an account, replace its roles or remove it')
+      .description('Creates an account, or replaces all of its roles.')
       .argument('<NAME>', 'the account', name)
       .argument('[ROLE...]', 'its roles')
       .option('--remove', 'remove the account and its tokens'),
   )
     .addHelpText('after', ACCOUNT_HELP)
-    .action(async (account: string, roles: string[], options: AccountOptions) => {
+    .action(async (account: string, roles: string[], options: AccountOptions, command: Command) => {
       const { setAccount } = await import('./auth.ts')
-      await setAccount(io, account, roles, options)
+      await setAccount(io, account, roles, options, connectionFlags(command))
     })
 }
 
@@ -226,6 +230,15 @@ function registerTokens(auth: Command, io: DataIo): void {
       await change(io, { revoke: ids }, `revoked: ${ids.join(' ')}`, options)
     })
 }
+
+/** Repeats the connection flags that the user has typed, except for PEM text, which may be a private key. */
+const connectionFlags = (command: Command): string[] =>
+  ['endpoints', 'store', 'ca', 'cert', 'key', 'tokenFile']
+    .filter((option) => command.getOptionValueSource(option) === 'cli')
+    .map((option) => {
+      const value = String(command.getOptionValue(option))
+      return `${flagOf(option)} ${isPemPath(value) ? shellQuote(value) : 'FILE'}`
+    })
 
 const OUTPUT = ['--output <FILE>', 'write the token to this new file, readable only by you (default: stdout)'] as const
 

@@ -12,14 +12,16 @@ import {
   type Permissions,
   type Role,
 } from '../../client/index.ts'
+import { messageOf } from '../../lib/errors.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, warn, writeJson } from '../shared/output.ts'
 import { invalidTokenText, isMain, runCommand, type CommandContext, type SelectedStore } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { applyToAll } from './all-shards.ts'
-import { restrictToOwner, isEmptyFile, SecretFile } from './secret-file.ts'
+import { removedFromAccount, removedFromRole } from './removals.ts'
 import { backUpToken, restoreToken } from './token-backup.ts'
+import { deliverToken, isEmptyFile, tokenPathOf, type TokenDestination } from './token-output.ts'
 
 export interface TokenOptions extends CommonOptions {
   readonly output?: string
@@ -39,11 +41,15 @@ export interface AccountOptions extends CommonOptions {
   readonly remove?: true
 }
 
+const HINTS = {
+  unknown: 'check the result with quorate auth list; if you have no admin token, create one with quorate auth rescue',
+}
+
 const runOnShards = (
   io: DataIo,
   options: CommonOptions,
   command: (context: CommandContext) => Promise<number>,
-): Promise<void> => runCommand(io, options, command, { acceptsShards: true })
+): Promise<void> => runCommand(io, options, command, { acceptsShards: true, hints: HINTS })
 
 /**
  * Runs `quorate auth init`. It ignores --token-file, which may name the output file that the shell has just truncated.
@@ -52,21 +58,22 @@ export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
   runOnShards(io, { ...options, tokenFile: undefined }, async (context) => {
     const { client, signal } = context
     const { file } = io.stdout
-    const isAtRisk = options.output === undefined && file !== undefined && isEmptyFile(file)
-    const flags = isMain(options) ? '' : ` --store ${options.store} --token-file ${options.output ?? 'FILE'}`
+    const isAtRisk = tokenPathOf(options) === undefined && file !== undefined && isEmptyFile(file)
+    const flags = isMain(options) ? '' : ` --store ${options.store} --token-file ${tokenPathOf(options) ?? 'FILE'}`
     const advice = `requests without a token are allowed until you run "quorate auth mode enforce${flags}"`
+    const warnOf = (what: string) => (error: unknown) => warn(io, options, `${what}: ${messageOf(error)}`)
     try {
-      const issued = await issueToken(io, options, advice, () => client.auth.init({ ...tokenOptions(options), signal }))
-      const copy = isAtRisk ? backUpToken(file, issued) : undefined
-      if (copy !== undefined)
-        await write(io.stderr, `saved a backup in ${copy}, in case the shell truncates the file again\n`)
+      const { issued, exitCode } = await issueToken(io, options, advice, () =>
+        client.auth.init({ ...tokenOptions(options), signal }),
+      )
+      if (isAtRisk) await backUpToken(io, file, issued).catch(warnOf('no backup of the token was saved'))
       const remedy = `create a token for all shards with quorate auth rescue --store ${options.store}`
       await shareToken(context, issued, options, remedy, ({ auth }, same) => auth.init(same))
-      return EXIT.ok
+      return exitCode
     } catch (error) {
       const isInitialized = error instanceof ClientError && error.code === 'CONFLICT'
-      const copy = isAtRisk && isInitialized ? await restoreToken(context, file, options) : undefined
-      if (copy !== undefined) await write(io.stderr, `restored the original token from ${copy}\n`)
+      if (isAtRisk && isInitialized)
+        await restoreToken(context, file, options).catch(warnOf('the original token could not be restored'))
       throw error
     }
   })
@@ -75,12 +82,12 @@ export const createToken = (io: DataIo, account: string, options: TokenOptions):
   runOnShards(io, options, async (context) => {
     const { client, signal } = context
     const advice = 'store the token safely; it cannot be retrieved again'
-    const issued = await issueToken(io, options, advice, () =>
+    const { issued, exitCode } = await issueToken(io, options, advice, () =>
       client.auth.createToken(account, { ...tokenOptions(options), signal }),
     )
     const remedy = `run quorate auth revoke ${issued.id} --store ${options.store}, and create another token`
     await shareToken(context, issued, options, remedy, ({ auth }, same) => auth.createToken(account, same))
-    return EXIT.ok
+    return exitCode
   })
 
 /** Registers the token that the first shard has issued with all other shards. */
@@ -103,51 +110,72 @@ const tokenOptions = ({ ttl, note }: TokenOptions): { ttlMs?: number; note?: str
 /** Creates a token and writes it to a new file or to stdout. */
 export async function issueToken(
   io: DataIo,
-  { output, json }: Pick<TokenOptions, 'output' | 'json'>,
+  options: TokenDestination,
   advice: string,
   create: () => Promise<NewToken>,
-): Promise<NewToken> {
-  const secret = output === undefined ? undefined : SecretFile.claim(output)
-  const issued = await create().catch((error: unknown) => {
-    secret?.drop()
-    throw error
-  })
-  const { token, ...metadata } = issued
-  secret?.keep(`${token}\n`)
-  const { file } = io.stdout
-  if (secret === undefined && file !== undefined && isEmptyFile(file)) restrictToOwner(file)
-  if (json === true) await writeJson(io, secret === undefined ? issued : metadata)
-  else {
-    if (secret === undefined) await write(io.stdout, `${token}\n`)
-    const location = secret === undefined ? '' : `, in ${secret.path}`
+): Promise<{ readonly issued: NewToken; readonly exitCode: number }> {
+  const { created: issued, exitCode } = await deliverToken(io, options, create)
+  const location = tokenPathOf(options) === undefined ? '' : `, in ${options.output}`
+  if (options.json !== true && exitCode === EXIT.ok)
     await write(io.stderr, `created a token for ${issued.account} with id ${issued.id}${location}\nhint: ${advice}\n`)
-  }
-  return issued
+  return { issued, exitCode }
 }
 
-export const change = (io: DataIo, what: PermissionChange, done: string, options: CommonOptions): Promise<void> =>
+/** `describeRemoval` receives the permissions from before the change, and returns a warning if it has removed any. */
+export const change = (
+  io: DataIo,
+  what: PermissionChange,
+  done: string,
+  options: CommonOptions,
+  describeRemoval?: (before: Permissions) => string | undefined,
+): Promise<void> =>
   runOnShards(io, options, async ({ shards, signal }) => {
     // After a partial failure, a token exists on only some shards. It counts as revoked on the others.
     const unknownToken: ClientError[] = []
-    const apply = ({ client }: SelectedStore): Promise<void> =>
-      client.auth.change(what, { signal }).catch((error: unknown) => {
-        if (!(error instanceof ClientError) || error.code !== 'NOT_FOUND' || what.revoke?.length !== 1) throw error
+    const removals = new Set<string>()
+    const apply = async ({ client }: SelectedStore): Promise<void> => {
+      const removal = describeRemoval?.(await client.auth.list(undefined, { signal }))
+      await client.auth.change(what, { signal }).catch((error: unknown) => {
+        if (!(error instanceof ClientError)) throw error
+        // A retry could no longer see what was there.
+        if (removal !== undefined && error.outcome === 'unknown') removals.add(`possibly ${removal}`)
+        if (error.code !== 'NOT_FOUND' || what.revoke?.length !== 1) throw error
         unknownToken.push(error)
       })
-    await applyToAll(shards, apply, { remedy: 'run the command again' })
+      if (removal !== undefined) removals.add(removal)
+    }
+    try {
+      await applyToAll(shards, apply, { remedy: 'run the command again' })
+    } finally {
+      for (const removal of removals) await warn(io, options, removal)
+    }
     if (unknownToken.length === shards.length) throw unknownToken[0]!
     if (options.json === true) await writeJson(io, {})
     else await write(io.stdout, `${done}\n`)
     return EXIT.ok
   })
 
-export async function setRole(io: DataIo, name: string, options: RoleOptions): Promise<void> {
+/** `connection` holds the flags that a suggested command needs to reach the same store. */
+export async function setRole(
+  io: DataIo,
+  name: string,
+  options: RoleOptions,
+  connection: readonly string[],
+): Promise<void> {
   const { remove, cluster = [] } = options
   const grants = (['read', 'write', 'lock'] as const).flatMap((permission) =>
     (options[permission] ?? []).map((text) => grantOf(text, permission)),
   )
+  if (grants.some(({ prefix }) => prefix?.endsWith('*')))
+    await warn(io, options, 'a * in a prefix is an ordinary character; omit the * that quorate auth list shows')
   const role: Role | null = remove === true ? null : { grants, cluster }
-  await change(io, { roles: { [name]: role } }, remove === true ? `${name} removed` : `${name} set`, options)
+  await change(
+    io,
+    { roles: { [name]: role } },
+    remove === true ? `${name} removed` : `${name} set`,
+    options,
+    (before) => removedFromRole(before, name, role, connection),
+  )
 }
 
 /** A trailing `=` selects exactly one key or lock instead of a prefix. */
@@ -161,11 +189,14 @@ export async function setAccount(
   name: string,
   roles: readonly string[],
   options: AccountOptions,
+  connection: readonly string[],
 ): Promise<void> {
   const { remove } = options
   const account = remove === true ? null : { roles }
   const has = roles.length === 0 ? `${name} has no role` : `${name} has ${roles.join(' and ')}`
-  await change(io, { accounts: { [name]: account } }, remove === true ? `${name} removed` : has, options)
+  await change(io, { accounts: { [name]: account } }, remove === true ? `${name} removed` : has, options, (before) =>
+    removedFromAccount(before, name, account?.roles ?? null, connection),
+  )
 }
 
 export const self = (io: DataIo, options: CommonOptions): Promise<void> =>
@@ -232,7 +263,7 @@ function describe({ mode, accounts, roles, tokens, missing }: Permissions): stri
       tableText(
         ['TOKEN', 'ACCOUNT', 'MADE', 'EXPIRES', 'NOTE'],
         tokens.map(({ id, account, createdAtMs, expiresInMs, note }) => {
-          const issued = createdAtMs === 0 ? '-' : new Date(createdAtMs).toISOString().slice(0, 16).replace('T', ' ')
+          const issued = createdAtMs === 0 ? '-' : utcMinute(new Date(createdAtMs))
           return [id, account, issued, expiryText(expiresInMs), note]
         }),
       ),
@@ -251,6 +282,10 @@ function describe({ mode, accounts, roles, tokens, missing }: Permissions): stri
     )
   return `${parts.map((part) => part.trimEnd()).join('\n\n')}\n`
 }
+
+/** Outside UTC, the history commands would take a time without a zone for local time. */
+const utcMinute = (date: Date): string =>
+  date.toISOString().slice(0, 16).replace('T', ' ') + (date.getTimezoneOffset() === 0 ? '' : 'Z')
 
 /** Formats a permission as the role table does, for example `write services/web/*`. */
 function permissionText({ needs, on }: MissingRight): string {

@@ -40,7 +40,7 @@ async function run({ io, shards }: CommandContext, options: RescueOptions): Prom
         secret,
         { rescue: hash, ...(expected && { storeId: expected.identity.id! }) },
       )
-    await issueToken(
+    const { exitCode } = await issueToken(
       io,
       options,
       'review "quorate auth list" and revoke any token that may be compromised',
@@ -51,7 +51,7 @@ async function run({ io, shards }: CommandContext, options: RescueOptions): Prom
     )
     const remedy = 'add a machine of each shard to --peer, and run the command again'
     await applyToAll(shards.slice(1), register, { applied: shards.slice(0, 1), remedy })
-    return EXIT.ok
+    return exitCode
   } catch (error) {
     const message = `cannot create an admin token: ${messageOf(error)}`
     if (error instanceof NoResponseError) throw new CommandFailure('UNAVAILABLE', EXIT.unavailable, message)

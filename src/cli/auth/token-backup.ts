@@ -4,29 +4,29 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { NewToken } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { writeJson } from '../shared/output.ts'
 import { openClient, type CommandContext } from '../shared/run-command.ts'
 import { pathOfDescriptor } from '../../platform/descriptors.ts'
 
-/** Returns the path of the backup, or undefined if the platform does not expose the path of a file descriptor. */
-export function backUpToken(file: number, { id, token }: NewToken): string | undefined {
+/** Does nothing if the platform does not expose the path of a file descriptor. */
+export async function backUpToken(io: DataIo, file: number, { id, token }: NewToken): Promise<void> {
   const path = pathOfDescriptor(file)
-  if (path === undefined) return undefined
+  if (path === undefined) return
   const copy = `${path}.${id}~`
   writeFileSync(copy, `${token}\n`, { flag: 'wx', mode: 0o600 })
-  return copy
+  await write(io.stderr, `saved a backup in ${copy}, in case the shell truncates the file again\n`)
 }
 
-/** Writes a backed-up token to stdout if the cluster still accepts it, and returns the path of that backup. */
+/** Writes a backed-up token to stdout if the cluster still accepts it. */
 export async function restoreToken(
   { io, endpoints, expected }: CommandContext,
   file: number,
   options: CommonOptions,
-): Promise<string | undefined> {
+): Promise<void> {
   const path = pathOfDescriptor(file)
-  if (path === undefined) return undefined
+  if (path === undefined) return
   const directory = dirname(path)
   const isCopy = (name: string): boolean => name.startsWith(`${basename(path)}.`) && name.endsWith('~')
   for (const name of readdirSync(directory).filter(isCopy)) {
@@ -38,7 +38,7 @@ export async function restoreToken(
     const token = readFileSync(tokenFile, 'utf8').trim()
     if (options.json === true) await writeJson(io, { token, id, account })
     else await write(io.stdout, `${token}\n`)
-    return tokenFile
+    await write(io.stderr, `restored the original token from ${tokenFile}\n`)
+    return
   }
-  return undefined
 }

@@ -17,8 +17,9 @@ import {
 import { timeText } from '../../restore/recovery-target.ts'
 import type { RestoreDestination } from '../../restore/staging-directory.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
-import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, warn, writeJson } from '../shared/output.ts'
 import { sizeText } from '../cluster/status.ts'
+import { localTime, parseLocalTimestamp } from '../history/point-in-time.ts'
 import { tableText } from '../shared/table.ts'
 import { contentsOf, type ArchivedCluster, type ClusterContents } from './archive-contents.ts'
 import { planWhenSettled } from './base-in-progress.ts'
@@ -171,6 +172,7 @@ export async function planArchiveRestore(
   source: string,
   options: RestoreTargetOptions,
 ): Promise<ArchivePlan> {
+  await warnOfMissingZone(io, options)
   const goal = parseRestoreTarget(options)
   const archive = await openArchiveAt(source, options)
   const { store = MAIN_STORE } = options
@@ -188,13 +190,22 @@ export async function planArchiveRestore(
       EXIT.usage,
       `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "quorate backup list ${source}${store === MAIN_STORE ? '' : ` --store ${store}`}")`,
     )
-  const warn = ({ message }: Error): void =>
+  const onDamage = ({ message }: Error): void =>
     void write(io.stderr, `warning: ${printable(message)}. Using an earlier backup and the log that follows it\n`)
-  const plan = await planWhenSettled(io, archive, () => planRestore(archive, clusters[0]!, goal, warn))
+  const plan = await planWhenSettled(io, archive, () => planRestore(archive, clusters[0]!, goal, onDamage))
   return {
     origin: { ...plan.base.preamble, members: plan.members },
-    restore: (destination) => restoreArchive(destination, archive, plan, goal, warn),
+    restore: (destination) => restoreArchive(destination, archive, plan, goal, onDamage),
   }
+}
+
+/** The history commands read a time without a zone as local time, but a restore reads it as UTC. */
+async function warnOfMissingZone(io: DataIo, options: RestoreTargetOptions): Promise<void> {
+  const { at = '' } = options
+  const local = parseLocalTimestamp(at)
+  if (local === undefined || local.getTime() === parseTimestamp(at)) return
+  const remedy = `for local time, pass --at ${localTime(local).replace(' ', 'T')}`
+  await warn(io, options, `--at has no time zone, so it is read as UTC; ${remedy}`)
 }
 
 const CLOCK_SKEW_MS_MAX = 60_000
@@ -202,7 +213,7 @@ const CLOCK_SKEW_MS_MAX = 60_000
 function parseRestoreTarget({ at, revision, acceptLoss }: RestoreTargetOptions): RecoveryTarget {
   const goal = {
     atMs: at === undefined ? undefined : parseTimestamp(at),
-    revision: revision === undefined ? undefined : Number(revision),
+    revision: revision === undefined ? undefined : Number(revision.replace(/^r/, '')),
     acceptsLoss: acceptLoss,
   }
   if (at !== undefined && goal.atMs === undefined)

@@ -1,7 +1,7 @@
 // `quorate backup` saves the state of one store to a file and reads it back to verify it. `quorate backup verify`
 // checks an existing backup.
 import { createReadStream, promises as fs } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join, sep } from 'node:path'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import { ClientError } from '../../client/index.ts'
 import { readBackup, writeBackup, type BackupKeys, type OpenedBackup } from '../../backup/format/frames.ts'
@@ -10,13 +10,13 @@ import type { Preamble } from '../../backup/format/preamble.ts'
 import { restoreBackup } from '../../restore/from-backup.ts'
 import { dryRunRestore } from '../../restore/dry-run.ts'
 import { isBucket, readKeyFiles } from '../../backup/schedule/open-archive.ts'
-import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { openArchiveAt, isArchive, list, type ArchiveCommandOptions } from './archive.ts'
 import { verifyArchive, type VerifyOptions } from './verify-archive.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
+import { isStdout, rejectStream, replaceFile } from '../shared/files.ts'
 import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
-import { CommandFailure, EXIT, printable, reportError, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, reportError, writeJson, writeOrFail } from '../shared/output.ts'
 import { withProgress, ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 
@@ -39,22 +39,21 @@ export const backup = (io: DataIo, target: string, options: BackupOptions): Prom
     try {
       const chunks = client.backup({ ...(options.timeout && { timeoutMs: options.timeout }), signal })
       const saved = await saveTo(io, target, options, chunks)
-      if (saved === 'reader-gone') return EXIT.notApplied
       const omitted = await warnOfOmittedStores(context, options, ALL_STORES)
-      if (saved !== 'written') await reportSaved(io, options, saved, omitted)
+      if (saved !== undefined) await reportSaved(io, options, saved, omitted)
       return EXIT.ok
     } catch (error) {
       throw toCommandFailure(error)
     }
   })
 
-/** For standard output, resolves with whether the reader has received everything. */
+/** Resolves with undefined for standard output. */
 async function saveTo(
   io: DataIo,
   target: string,
   options: BackupOptions,
   chunks: AsyncIterable<Uint8Array>,
-): Promise<SavedBackup | 'written' | 'reader-gone'> {
+): Promise<SavedBackup | undefined> {
   const [key] = await readKeyFiles(options.keyFile)
   const progress = new ProgressLine(io.stderr, { verb: 'saved', unit: 'bytes' })
   const { preamble, parts } = await readBackup(withProgress(chunks, progress), undefined)
@@ -63,13 +62,17 @@ async function saveTo(
     return { file: `${target.replace(/\/$/, '')}/${name}`, bytes, preamble }
   }
   const bytes = writeBackup(preamble, parts, key)
-  if (target === '-') {
-    for await (const chunk of bytes) if (!(await write(io.stdout, chunk))) return 'reader-gone'
-    return 'written'
+  if (isStdout(target)) {
+    for await (const chunk of bytes) await writeOrFail(io, chunk, 'backup')
+    return undefined
   }
   const file = await fileFor(target, preamble)
-  // Verify the file on disk, because that is what a restore will read.
-  await saveAtomically(file, bytes, (partial) => verifyChecksums(io, partial, key))
+  // Verify the file on disk, because that is what a restore will read. The suffix is fixed, so that the next run
+  // overwrites what a killed one has left.
+  const steps = { suffix: '.partial', verify: (partial: string) => verifyChecksums(io, partial, key) }
+  await replaceFile(file, steps, async (append) => {
+    for await (const chunk of bytes) await append(chunk)
+  })
   const { size } = await fs.stat(file)
   return { file, bytes: size, preamble }
 }
@@ -97,6 +100,7 @@ export async function listBackups(io: DataIo, source: string, options: ArchiveCo
 
 export async function verify(io: DataIo, file: string, options: VerifyOptions): Promise<void> {
   try {
+    if (options.quick !== true || file === '-') await rejectStream(file)
     if (await isArchive(file)) {
       if (!(await verifyArchive(io, await openArchiveAt(file, options), options))) io.exitWith(EXIT.notApplied)
       return
@@ -145,6 +149,11 @@ export async function openBackup(io: DataIo, verb: string, file: string, keys: B
   return await readBackup(withoutExternalCompression(chunks, printable(file)), keys, printable(file))
 }
 
+/** Passes log lines to the command's stderr, so that they cannot precede an error under --json. */
+export const logDestination = (io: DataIo) => ({
+  write: (line: string): void => void write(io.stderr, line).catch(() => {}),
+})
+
 /** Reports an error and exits. It is used by the commands that work on files and have no client. */
 export async function reportFileError(io: DataIo, error: unknown, isJson: boolean): Promise<void> {
   const failure = toCommandFailure(error)
@@ -166,37 +175,12 @@ export function toCommandFailure(error: unknown): unknown {
 
 /** If the target is a directory, the file is named after the node, the time and the revision. */
 async function fileFor(target: string, { member, takenAtMs, revision }: Preamble): Promise<string> {
-  const isDirectory = target.endsWith('/') || (await fs.stat(target).catch(() => undefined))?.isDirectory() === true
+  const isDirectory =
+    target.endsWith('/') ||
+    target.endsWith(sep) ||
+    (await fs.stat(target).catch(() => undefined))?.isDirectory() === true
   if (!isDirectory) return target
   await fs.mkdir(target, { recursive: true })
   const time = new Date(takenAtMs).toISOString().replace(/[-:]|\.\d+/g, '')
   return join(target, `${member}-${time}-${revision}.backup`)
-}
-
-/**
- * Writes to a temporary file and renames it once it is durable and verified. An existing file is kept until then, and a
- * failure leaves nothing behind.
- */
-async function saveAtomically(
-  file: string,
-  chunks: AsyncIterable<Uint8Array>,
-  check: (partial: string) => Promise<unknown>,
-): Promise<void> {
-  const partial = `${file}.partial`
-  try {
-    const handle = await fs.open(partial, 'w', 0o600)
-    try {
-      // Unlike write, writeFile continues after a short write until the chunk is written or the disk is full.
-      for await (const chunk of chunks) await handle.writeFile(chunk)
-      await handle.sync()
-    } finally {
-      await handle.close()
-    }
-    await check(partial)
-    await fs.rename(partial, file)
-  } catch (error) {
-    await fs.rm(partial, { force: true })
-    throw error
-  }
-  await nodeFileSystem.syncDirectory(dirname(file))
 }

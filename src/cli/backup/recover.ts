@@ -6,7 +6,7 @@ import { asMachines, checkMembersUnreachable } from '../../restore/lost-members.
 import { resolveSource, storeOfDirectory } from '../../restore/store-sources.ts'
 import { mostUpToDate, readSurvivorState, type SurvivorState } from '../../restore/survivors.ts'
 import { DAMAGE_ADVICE } from '../../storage/errors.ts'
-import { reportFileError } from './backup.ts'
+import { logDestination, reportFileError } from './backup.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { tableText } from '../shared/table.ts'
@@ -23,8 +23,8 @@ const STORE_REMEDY = 'If it has a quorum, use "quorate store move" instead. Othe
 export async function recover(io: DataIo, paths: readonly string[], options: RecoverOptions): Promise<void> {
   const { store: wanted = MAIN_STORE } = options
   try {
-    const trusted = await readAll(paths, wanted, false)
-    const { all, damaged } = trusted.all.length > 0 ? trusted : await readAll(paths, wanted, true)
+    const trusted = await readAll(io, paths, wanted, false)
+    const { all, damaged } = trusted.all.length > 0 ? trusted : await readAll(io, paths, wanted, true)
     const best = mostUpToDate(all)
     if (best === undefined) throw new CommandFailure('DAMAGED', EXIT.notApplied, damaged.map(describe).join('; '))
     const foreign = all.find(({ clusterId }) => clusterId !== best.clusterId)
@@ -50,8 +50,14 @@ export async function recover(io: DataIo, paths: readonly string[], options: Rec
   }
 }
 
-async function readAll(paths: readonly string[], store: string, isLastResort: boolean) {
-  const { log: logger } = createLogger({ level: 'error', pretty: true, color: false, node: 'recover' })
+async function readAll(io: DataIo, paths: readonly string[], store: string, isLastResort: boolean) {
+  const { log: logger } = createLogger({
+    level: 'error',
+    pretty: true,
+    color: false,
+    node: 'recover',
+    destination: logDestination(io),
+  })
   const all: SurvivorState[] = []
   const damaged: Damaged[] = []
   for (const path of paths) {

@@ -14,10 +14,11 @@ import type { RestoreResult, RestoreDestination } from '../../restore/staging-di
 import { resolveSource, storeOfDirectory } from '../../restore/store-sources.ts'
 import { createLogger } from '../../server/observability/logger.ts'
 import { isArchive, planArchiveRestore, type ArchivePlan, type RestoreTargetOptions } from './archive.ts'
-import { verifyChecksums, openBackup, reportFileError, toCommandFailure } from './backup.ts'
+import { verifyChecksums, logDestination, openBackup, reportFileError, toCommandFailure } from './backup.ts'
 import { checkRestorable, restoreStore, waitForRestored, type KnownTarget } from './restore-store.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
+import { rejectStream } from '../shared/files.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { HINTS } from '../stores/stores.ts'
@@ -51,6 +52,7 @@ export async function restore(
   try {
     checkConfirmation(options)
     checkWait(options, waitFlags)
+    await rejectStream(source)
     await (options.wait === true ? restoreAndWait(io, source, options) : restoreAndReport(io, source, options))
   } catch (error) {
     await reportFileError(io, error, options.json === true)
@@ -64,7 +66,13 @@ async function restoreAndReport(
   known?: KnownTarget,
 ): Promise<RestoreSummary> {
   const { dataDir, name, peerAdvertise: peer, json } = options
-  const { log: logger } = createLogger({ level: 'warn', pretty: json !== true, color: false, node: name })
+  const { log: logger } = createLogger({
+    level: 'warn',
+    pretty: json !== true,
+    color: false,
+    node: name,
+    destination: logDestination(io),
+  })
   const adminTokenHash = adminTokenHashOf(options)
   const destination: RestoreDestination = { dataDir, name, peer, adminTokenHash, clock: systemClock, logger }
   const store = targetStore(options)

@@ -57,6 +57,7 @@ signal N.`
 const withLockOptions = (command: Command): Command =>
   withCommonOptions(
     command
+      .usage('[options] <NAME> [-- COMMAND...]')
       .addOption(
         new Option('--ttl <TIME>', 'expire after this long without contact with the cluster')
           .default(15_000, '15s')

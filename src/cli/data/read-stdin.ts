@@ -15,7 +15,7 @@ export async function readStdin(io: DataIo, signal: AbortSignal, bytesMax: numbe
 
 /** Asks a question on stderr, and returns whether the first line of standard input is yes. */
 export async function confirm(io: DataIo, signal: AbortSignal, question: string): Promise<boolean> {
-  await write(io.stderr, `${question} [y/N] `)
+  await write(io.liveStderr ?? io.stderr, `${question} [y/N] `)
   const bytes = await readUntil(io, signal, (chunk) => chunk.includes(0x0a))
   return /^(?:y|yes)$/i.test(bytes.toString('utf8').split('\n')[0]!.trim())
 }

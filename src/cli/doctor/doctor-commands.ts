@@ -55,7 +55,7 @@ export function registerDoctor(program: Command, io: DataIo): void {
       .command('bundle')
       .summary('write diagnostics to a file')
       .description('Writes diagnostics for a bug report to a file.')
-      .argument('[FILE]', 'the output file', 'quorate-support.jsonl.gz'),
+      .argument('[FILE]', 'the output file, or - for standard output', 'quorate-support.jsonl.gz'),
   )
     .addHelpText('after', BUNDLE_HELP)
     .action(async (file: string, options: CommonOptions) => {

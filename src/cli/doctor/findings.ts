@@ -56,7 +56,7 @@ export function diagnose(
   ownCertificates?: readonly OwnCertificate[],
 ): readonly Finding[] {
   const answering = nodes.filter(({ status }) => status !== undefined)
-  if (!isAnyReachable(nodes))
+  if (nodes.every(({ status, refusal }) => status === undefined && refusal === undefined))
     return [
       problem(
         'no node responds',
@@ -68,9 +68,11 @@ export function diagnose(
   return CHECKS.flatMap((check) => check(view))
 }
 
-/** Whether any node responded, even with a rejection. */
+/** Whether any node responded, even with a rejection. A proxy's response does not count. */
 export const isAnyReachable = (nodes: readonly NodeReport[]): boolean =>
-  nodes.some(({ status, refusal }) => status !== undefined || refusal !== undefined)
+  nodes.some(
+    ({ status, refusal }) => status !== undefined || (refusal !== undefined && refusal !== 'UNEXPECTED_ANSWER'),
+  )
 
 /** Prefers the leader's view, because only the leader knows the state of all members. */
 function viewOfLeader(nodes: readonly NodeReport[]): ClusterStatus | undefined {

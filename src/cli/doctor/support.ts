@@ -1,15 +1,14 @@
 // `quorate support bundle`: collects diagnostics for a bug report. It uses only responses that contain no keys, values
 // or secrets.
-import { createWriteStream } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { arch, cpus, platform, release, totalmem } from 'node:os'
-import { Readable } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
-import { createGzip } from 'node:zlib'
+import { gzipSync } from 'node:zlib'
 import { messageOf } from '../../lib/errors.ts'
 import { VERSION } from '../../version.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
+import { isStdout } from '../shared/files.ts'
+import { CommandFailure, EXIT, warn, writeJson, writeOrFail } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { access } from './checks/access.ts'
 import { gatherCatalog, gatherTwice } from './doctor.ts'
@@ -40,15 +39,17 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
     const catalog = await gatherCatalog(context, reports)
     if (catalog !== undefined) lines.push({ kind: 'stores', ...catalog })
     lines.push({ kind: 'findings', findings: diagnose(reports, Date.now(), catalog) })
-    const text = lines.map((line) => `${JSON.stringify(line)}\n`)
-    await pipeline(Readable.from(text), createGzip(), createWriteStream(file, { mode: 0o600 })).catch(
-      (error: unknown) => {
+    const bytes = gzipSync(lines.map((line) => `${JSON.stringify(line)}\n`).join(''))
+    // A bundle is small and easy to recreate, so it is written in place, which also suits pipes and devices.
+    if (isStdout(file)) await writeOrFail(io, bytes, 'bundle')
+    else
+      await writeFile(file, bytes, { mode: 0o600 }).catch((error: unknown) => {
         throw new CommandFailure('OUTPUT', EXIT.notApplied, `${file} cannot be written: ${messageOf(error)}`)
-      },
-    )
+      })
     const missing = access({ nodes: reports }).map(({ what, why }) => `${what}: ${why}`)
     const answering = reports.filter(({ status }) => status !== undefined).length
-    if (options.json === true) await writeJson(io, { file, nodes: reports.length, answering, missing })
+    if (isStdout(file)) for (const line of missing) await warn(io, options, line)
+    else if (options.json === true) await writeJson(io, { file, nodes: reports.length, answering, missing })
     else await write(io.stdout, describe(file, answering, reports.length, missing))
     if (answering > 0) return EXIT.ok
     return isAnyReachable(reports) ? EXIT.notApplied : EXIT.unavailable

@@ -6,6 +6,7 @@ import { CommandFailure, EXIT, exitCodeOfStop } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { tableText, type Cell } from '../shared/table.ts'
 import { gather, hasAnyStatus } from './doctor.ts'
+import { isAnyReachable } from './findings.ts'
 import type { NodeReport } from './check.ts'
 
 const REFRESH_MS = 2_000
@@ -42,7 +43,7 @@ async function explain(io: DataIo, reports: readonly NodeReport[]): Promise<void
   if (!hasAnyStatus(reports))
     throw refusal === undefined
       ? new CommandFailure('UNAVAILABLE', EXIT.unavailable, `no node responds: ${failure ?? 'the request timed out'}`)
-      : new CommandFailure(refusal, EXIT.notApplied, failure ?? refusal)
+      : new CommandFailure(refusal, isAnyReachable(reports) ? EXIT.notApplied : EXIT.unavailable, failure ?? refusal)
   const unseen = reports.flatMap((node) => node.unseen ?? []).find(({ what }) => what === 'metrics')
   if (unseen !== undefined)
     await write(io.stderr, `cannot show rates, because metrics are unavailable: ${unseen.reason}\n`)

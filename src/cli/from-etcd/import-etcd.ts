@@ -104,7 +104,8 @@ class EtcdImport {
 
   constructor(context: EtcdImportContext) {
     this.#context = context
-    this.#display = new StatusDisplay(context.io, context.options.json === true)
+    const { json, follow = true, dryRun = false } = context.options
+    this.#display = new StatusDisplay(context.io, json === true, follow && !dryRun)
   }
 
   /** Resolves with the exit code. */

@@ -1,5 +1,5 @@
 // Displays the progress of an etcd import: as a single updating line on a terminal, and as periodic lines elsewhere.
-import { write, type DataIo } from '../shared/data-io.ts'
+import { write, type DataIo, type OutputStream } from '../shared/data-io.ts'
 import { printable, writeJson } from '../shared/output.ts'
 import type { ReplicationStatus } from './follower.ts'
 
@@ -9,6 +9,7 @@ const ERASE = '\r\u001B[K'
 
 export class StatusDisplay {
   readonly #io: DataIo
+  readonly #notices: OutputStream
   readonly #isJson: boolean
   readonly #isLive: boolean
   #isDrawn = false
@@ -16,8 +17,9 @@ export class StatusDisplay {
   #lastBehind: number | undefined
   #lastAtMs = -Infinity
 
-  constructor(io: DataIo, isJson: boolean) {
+  constructor(io: DataIo, isJson: boolean, follows = true) {
     this.#io = io
+    this.#notices = follows ? (io.liveStderr ?? io.stderr) : io.stderr
     this.#isJson = isJson
     this.#isLive = io.stderr.isTTY === true && !isJson
   }
@@ -32,7 +34,7 @@ export class StatusDisplay {
   /** Prints a message to stderr. */
   async printNotice(text: string): Promise<void> {
     await this.clear()
-    await write(this.#io.stderr, `${printable(text)}\n`)
+    await write(this.#notices, `${printable(text)}\n`)
   }
 
   /** Forces the next status to be shown even if it is unchanged, as is needed after an outage. */

@@ -46,7 +46,7 @@ export function parsePointInTime(input: string, now: Date): PointInTimeArgument 
 }
 
 /** Parses the same timestamps as `restore --at`, but defaults to the local time zone. */
-function parseLocalTimestamp(text: string): Date | undefined {
+export function parseLocalTimestamp(text: string): Date | undefined {
   const atMs = parseTimestamp(text)
   if (atMs === undefined) return undefined
   const hasZone = parseTimestamp(`${text} Z`) === undefined
@@ -123,15 +123,15 @@ const daysBefore = (day: Date, days: number): Date =>
 const twoDigits = (number: number): string => String(number).padStart(2, '0')
 
 /**
- * Formats a local time such as `2026-12-18 10:30:00.123`. The text parses back to exactly the same time, so users can
- * paste it to select a change.
+ * Formats a local time such as `2026-12-18 10:30:00.123+01:00`. Every command parses the text back to the same time,
+ * whether its default zone is the local one or UTC.
  */
 export function localTime(date: Date): string {
   const day = `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())}`
   const fraction = date.getMilliseconds() === 0 ? '' : `.${String(date.getMilliseconds()).padStart(3, '0')}`
   const text = `${day} ${twoDigits(date.getHours())}:${twoDigits(date.getMinutes())}:${twoDigits(date.getSeconds())}${fraction}`
-  if (parseLocalTimestamp(text)?.getTime() === date.getTime()) return text
-  // Add the UTC offset, because this hour occurs twice when daylight saving time ends.
+  // An offset of zero is needed only in the hour that occurs twice when daylight saving time ends.
+  if (date.getTimezoneOffset() === 0 && parseLocalTimestamp(text)?.getTime() === date.getTime()) return text
   const offset = Math.abs(date.getTimezoneOffset())
   return `${text}${date.getTimezoneOffset() > 0 ? '-' : '+'}${twoDigits(Math.floor(offset / 60))}:${twoDigits(offset % 60)}`
 }

@@ -3,8 +3,8 @@
 import type { Client } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { TRANSFER_TIMEOUT_MS, type KeyOptions, type RangeCommandOptions } from '../shared/data-options.ts'
-import { AtomicFile } from './atomic-file.ts'
-import { CommandFailure, entryJson, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
+import { isStdout, replaceFile } from '../shared/files.ts'
+import { CommandFailure, entryJson, EXIT, exitCodeOfSignal, writeJson, writeOrFail } from '../shared/output.ts'
 import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { boundsOf, runCommand, type CommandContext } from '../shared/run-command.ts'
@@ -26,32 +26,26 @@ export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =
       const isEverything = Object.keys(boundsOf(options)).length === 0
       const warn = async (): Promise<object> =>
         isEverything ? await warnOfOmittedStores(context, options, 'Export each of them with --store') : {}
-      if (options.output === undefined) {
-        await exportTo(context, options, (text) => writeOut(io, text))
+      const { output = '-' } = options
+      if (isStdout(output)) {
+        await exportTo(context, options, (text) => writeOrFail(io, text, 'export'))
         await warn()
         return EXIT.ok
       }
-      const file = await AtomicFile.open(options.output)
-      try {
-        const { count, revision } = await exportTo(context, options, (text) => file.write(text))
-        await file.finish()
-        const omitted = await warn()
-        if (options.json === true) await writeJson(io, { count, revision, ...omitted })
-        else await write(io.stdout, `${count} ${count === 1 ? 'key' : 'keys'} exported at revision ${revision}\n`)
-        return EXIT.ok
-      } finally {
-        await file.discard()
-      }
+      const steps = { suffix: `.${process.pid}.tmp`, keepsPermissions: true }
+      const saving = replaceFile(output, steps, (append) => exportTo(context, options, append))
+      const { count, revision } = await saving.catch((error: NodeJS.ErrnoException) => {
+        if (error.syscall === undefined) throw error
+        throw new CommandFailure('OUTPUT', EXIT.notApplied, `${output} cannot be written: ${error.message}`)
+      })
+      const omitted = await warn()
+      if (options.json === true) await writeJson(io, { count, revision, ...omitted })
+      else await write(io.stdout, `${count} ${count === 1 ? 'key' : 'keys'} exported at revision ${revision}\n`)
+      return EXIT.ok
     },
     // Handle all stop signals, so that the temporary file is removed.
     { stopSignals: STOP_SIGNALS },
   )
-
-/** A closed stdout is an error here, because the reader has received an incomplete export. */
-async function writeOut(io: DataIo, text: string): Promise<void> {
-  if (!(await write(io.stdout, text)))
-    throw new CommandFailure('OUTPUT', EXIT.notApplied, 'the output was closed before the export was complete')
-}
 
 interface ExportTrailer {
   readonly count: number
@@ -70,7 +64,7 @@ async function exportTo(
     signal,
   }
   // No progress line is needed if the entries are printed to the terminal.
-  const isPrinted = options.output === undefined && io.stdout.isTTY === true
+  const isPrinted = isStdout(options.output ?? '-') && io.stdout.isTTY === true
   const progress = isPrinted ? undefined : new ProgressLine(io.stderr, { verb: 'exported', unit: 'keys' })
   if (progress !== undefined && io.stderr.isTTY === true)
     void client.count(range).then(

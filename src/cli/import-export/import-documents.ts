@@ -6,6 +6,8 @@ import { JsonChunks } from './import-json.ts'
 import { entryOf } from './import-lines.ts'
 
 const TRUNCATED = 'ends in the middle of the JSON document'
+const LOOKS_ENCODED =
+  'every value looks like base64, but is imported as that text. If the file is for consul kv import, add "flags": 0 to each entry to decode the values'
 
 /**
  * Reads `{"header": …, "kvs": [{"key", "value", "lease", …}], "more": true, "count": N}`. etcd omits zero and empty
@@ -62,6 +64,8 @@ export class EtcdReader implements EntryReader {
  */
 export class ArrayReader implements EntryReader {
   #isConsul: boolean | undefined
+  /** Whether all values without `flags` are base64. Undefined until one is not empty. */
+  #looksEncoded: boolean | undefined
   readonly #json = new JsonChunks(['$.*'], (value) => this.#take(value))
   #entries: ImportedEntry[] = []
   #entryCount = 0
@@ -73,7 +77,8 @@ export class ArrayReader implements EntryReader {
   }
 
   end(): InputEnd {
-    return { entries: [], incompleteness: this.#json.end() ? undefined : TRUNCATED }
+    const incompleteness = this.#json.end() ? undefined : TRUNCATED
+    return { entries: [], incompleteness, warning: this.#looksEncoded === true ? LOOKS_ENCODED : undefined }
   }
 
   #take(value: unknown): void {
@@ -84,8 +89,10 @@ export class ArrayReader implements EntryReader {
       throw new InputError(
         `entry ${this.#entryCount}: "flags" must be present in all entries, as in a Consul export, or in none`,
       )
-    if (this.#isConsul) this.#takeFromConsul(entry)
-    else this.#entries.push(entryOf(entry, `entry ${this.#entryCount}`))
+    if (this.#isConsul) return this.#takeFromConsul(entry)
+    this.#entries.push(entryOf(entry, `entry ${this.#entryCount}`))
+    if (this.#looksEncoded !== false && entry['value'] !== '')
+      this.#looksEncoded = decoded(entry['value']) !== undefined
   }
 
   #takeFromConsul(entry: JsonObject): void {
@@ -106,11 +113,14 @@ function objectOf(value: unknown, number: number): JsonObject {
   throw new InputError(`entry ${number} is not an object`)
 }
 
+function decoded(text: unknown): Buffer | undefined {
+  if (typeof text !== 'string') return undefined
+  const bytes = Buffer.from(text, 'base64')
+  return bytes.toString('base64') === text ? bytes : undefined
+}
+
 function bytesOf(entry: JsonObject, name: 'key' | 'value', number: number): Buffer {
-  const text = entry[name]
-  if (typeof text === 'string') {
-    const bytes = Buffer.from(text, 'base64')
-    if (bytes.toString('base64') === text) return bytes
-  }
+  const bytes = decoded(entry[name])
+  if (bytes !== undefined) return bytes
   throw new InputError(`the "${name}" of entry ${number} is not base64`)
 }

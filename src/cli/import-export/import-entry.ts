@@ -25,6 +25,8 @@ export interface InputEnd {
   readonly entries: readonly ImportedEntry[]
   /** Set if the input is incomplete. The text continues a sentence that starts with the input's name. */
   readonly incompleteness?: string | undefined
+  /** Set if the input is valid, but may not mean what its author intended. */
+  readonly warning?: string | undefined
 }
 
 /** The input is malformed. The message gives the position and the reason. */

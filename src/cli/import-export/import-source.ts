@@ -4,7 +4,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { InputError, type ImportedEntry } from './import-entry.ts'
+import { InputError, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { InputReader } from './import-input.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
@@ -39,7 +39,7 @@ export class ImportSource {
     const progress = new ProgressLine(this.#io.stderr, { verb: 'checked', unit: 'bytes', total: size })
     let count = 0
     try {
-      const incompleteness = await this.read((entries, bytes) => {
+      const { incompleteness } = await this.read((entries, bytes) => {
         count += entries.length
         progress.update(bytes)
       })
@@ -52,10 +52,10 @@ export class ImportSource {
   }
 
   /**
-   * Passes all entries to `take`, with the number of bytes read so far. If the input is incomplete, resolves with the
-   * reason. Throws an {@link InputError} that names the input.
+   * Passes all entries to `take`, with the number of bytes read so far. Throws an {@link InputError} that names
+   * the input.
    */
-  async read(take: (entries: readonly ImportedEntry[], bytes: number) => unknown): Promise<string | undefined> {
+  async read(take: (entries: readonly ImportedEntry[], bytes: number) => unknown): Promise<InputEnd> {
     const reader = new InputReader()
     const source = this.#open()
     const onAbort = (): void => void source.destroy()
@@ -68,9 +68,9 @@ export class ImportSource {
         await take(reader.push(asBuffer(chunk)), bytes)
       }
       this.#signal.throwIfAborted()
-      const { entries, incompleteness } = reader.end()
-      await take(entries, bytes)
-      return incompleteness
+      const end = reader.end()
+      await take(end.entries, bytes)
+      return end
     } catch (error) {
       if (error instanceof InputError) throw new InputError(`${this.name}: ${error.message}`)
       if (isSystemError(error)) throw new InputError(`${this.name} cannot be read: ${error.message}`)

@@ -4,10 +4,10 @@ import { ClientError } from '../../client/index.ts'
 import { boundString } from '../../client/entries/keys.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { TRANSFER_TIMEOUT_MS, type KeyOptions, type NoteCommandOptions } from '../shared/data-options.ts'
-import { InputError } from './import-entry.ts'
+import { InputError, type InputEnd } from './import-entry.ts'
 import { ImportSource } from './import-source.ts'
 import { ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
-import { CommandFailure, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, exitCodeOfSignal, warn, writeJson } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { argumentBytes, openClient, runCommand } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
@@ -39,7 +39,8 @@ export const importFile = (io: DataIo, file: string, options: ImportOptions): Pr
     const writer = new ImportWriter(client, rules)
     try {
       const total = await source.check(options.incomplete === true)
-      const lack = await copy(io, source, writer, total)
+      const { incompleteness: lack, warning } = await copy(io, source, writer, total)
+      if (warning !== undefined) await warn(io, options, warning)
       return await report(io, writer, options, lack && `${source.name} ${lack}`)
     } catch (error) {
       await writer.settled()
@@ -49,23 +50,23 @@ export const importFile = (io: DataIo, file: string, options: ImportOptions): Pr
     }
   })
 
-/** Writes all entries. If the input is incomplete, resolves with the reason. */
+/** Writes all entries. */
 async function copy(
   io: DataIo,
   source: ImportSource,
   writer: ImportWriter,
   total: number | undefined,
-): Promise<string | undefined> {
+): Promise<InputEnd> {
   const progress = new ProgressLine(io.stderr, { verb: 'imported', unit: 'keys', total })
   let done = 0
   try {
-    const lack = await source.read(async (entries) => {
+    const end = await source.read(async (entries) => {
       await writer.write(entries)
       done += entries.length
       progress.update(done)
     })
     await writer.finish()
-    return lack
+    return end
   } finally {
     await progress.end()
   }

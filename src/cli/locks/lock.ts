@@ -14,6 +14,7 @@ import {
   exitCodeOfStop,
   printable,
   displayBytes,
+  warn,
   writeJson,
 } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
@@ -61,7 +62,7 @@ export const lock = (io: DataIo, name: string, words: readonly string[], options
         release: giveBack,
       })
     },
-    { stopSignals: STOP_SIGNALS, sessions: true },
+    { stopSignals: STOP_SIGNALS, sessions: true, isBounded: options.wait !== undefined },
   )
 
 export function elect(io: DataIo, name: string, words: readonly string[], options: ElectCommandOptions): Promise<void> {
@@ -87,7 +88,7 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
         release: giveBack,
       })
     },
-    { stopSignals: STOP_SIGNALS, sessions: true },
+    { stopSignals: STOP_SIGNALS, sessions: true, isBounded: options.wait !== undefined },
   )
 }
 
@@ -167,7 +168,7 @@ async function holdUntilSignal(
 
 /** A failed release is only a warning, because the command has already run. */
 async function giveBack(
-  { onProblem }: CommandContext,
+  { io }: CommandContext,
   { what, name, options, release: giveBack }: HeldLock,
   callOptions: CallOptions,
 ): Promise<void> {
@@ -175,8 +176,10 @@ async function giveBack(
     await giveBack(callOptions)
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    await onProblem(
-      new Error(`the ${what} ${name} could not be released and expires within ${options.ttl} ms: ${error.message}`),
+    await warn(
+      io,
+      options,
+      `the ${what} ${name} could not be released and expires within ${options.ttl} ms: ${error.message}`,
     )
   }
 }

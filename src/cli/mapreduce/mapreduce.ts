@@ -8,6 +8,7 @@ import { cancelJob, submitJob } from '../../mapreduce/submit.ts'
 import { progressOf } from '../../mapreduce/pool-state.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
+import { rejectStream } from '../shared/files.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { openClient, runCommand } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
@@ -31,6 +32,7 @@ export const mapReduce = (
       const { reducers, attempts, splitSize: splitBytes, tasks, workers, encoding } = options
       const slots = tasks ?? workers ?? availableParallelism()
       const local = localOptionsOf(options)
+      await Promise.all([module, ...inputs].map(rejectStream))
       const files = await findInputs(directory, inputs)
       const [modulePath, out] = await Promise.all([sharedPath(directory, module), sharedPath(directory, options.out)])
       const client = openClient(options, { endpoints, expected, sessions: true })

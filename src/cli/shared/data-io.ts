@@ -8,6 +8,8 @@ export interface DataIo {
   readonly stdin: AsyncIterable<Uint8Array> & { readonly isTTY?: boolean; destroy(): unknown }
   readonly stdout: OutputStream
   readonly stderr: OutputStream
+  /** Set if `stderr` holds messages until the command ends. It is for those that cannot wait. */
+  readonly liveStderr?: OutputStream
   /** Handles these signals, suppressing their default action until the returned function is called. */
   onSignals(signals: readonly StopSignal[], callback: (signal: StopSignal) => void): () => void
   /** Calls back when the reader of stdout closes it, even if nothing is being written. */

@@ -54,12 +54,13 @@ export function exitCodeOf(error: ClientError): number {
   if (error.outcome === 'unknown') return EXIT.outcomeUnknown
   if (error.code === 'ABORTED') return exitCodeOfSignal('SIGINT')
   if (error.code === 'PRECONDITION_FAILED') return EXIT.precondition
+  // The status of another server's response says nothing about the data.
+  if (error.code === 'UNEXPECTED_ANSWER') return EXIT.unavailable
   if (error.status === 404) return EXIT.notFound
   if (USAGE_CODES.has(error.code)) return EXIT.usage
   // These are retryable, but only after the user has taken the action that the message describes.
   if (error.code === 'WOULD_LOSE_QUORUM' || error.code === 'NOT_CAUGHT_UP') return EXIT.notApplied
-  // An unexpected response comes from some other server, so the cluster counts as unavailable.
-  return error.retryable || error.code === 'UNEXPECTED_ANSWER' ? EXIT.unavailable : EXIT.notApplied
+  return error.retryable ? EXIT.unavailable : EXIT.notApplied
 }
 
 const NO_NODE =
@@ -116,6 +117,9 @@ export async function reportError(
   await write(io.stderr, `error: ${printable(error.message)}\n${hint === undefined ? '' : `hint: ${hint}\n`}`)
 }
 
+export const warn = (io: Pick<DataIo, 'stderr'>, { json }: { readonly json?: true }, text: string): Promise<boolean> =>
+  write(io.stderr, json === true ? `${JSON.stringify({ warning: text })}\n` : `warning: ${printable(text)}\n`)
+
 /** The fields of an HTTP error response, plus those that the client adds. */
 export function errorJson(error: ClientError | CommandFailure): Readonly<Record<string, unknown>> {
   const { code, message } = error
@@ -166,6 +170,12 @@ export const bytesJson = (name: string, bytes: Uint8Array): Readonly<Record<stri
 /** Resolves with false if stdout has been closed. */
 export const writeJson = (io: DataIo, value: unknown): Promise<boolean> =>
   write(io.stdout, `${JSON.stringify(value)}\n`)
+
+/** Writes to stdout, and fails if it has been closed, because a part of the output is of no use. */
+export async function writeOrFail(io: DataIo, chunk: string | Uint8Array, what: string): Promise<void> {
+  if (!(await write(io.stdout, chunk)))
+    throw new CommandFailure('OUTPUT', EXIT.notApplied, `the output was closed before the ${what} was complete`)
+}
 
 /** Writes the value unmodified, followed by a newline on a terminal. */
 export async function writeValue(io: DataIo, value: Uint8Array): Promise<void> {

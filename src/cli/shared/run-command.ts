@@ -10,10 +10,10 @@ import { UndiciTransport } from '../../client/connection/undici-transport.ts'
 import { expecting } from '../../client/open-core.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
 import { unauthenticated } from '../../node/errors.ts'
-import { OutputError, write, type DataIo } from './data-io.ts'
+import { OutputError, type DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
 import { FailFastTransport } from './fail-fast-transport.ts'
-import { CommandFailure, EXIT, exitCodeOf, printable, reportError, type Hints } from './output.ts'
+import { CommandFailure, EXIT, exitCodeOf, reportError, warn, type Hints } from './output.ts'
 import { SAME_SIGNAL_MS, type StopSignal } from './signals.ts'
 
 /** The store or shard that --store selects. */
@@ -40,6 +40,8 @@ export interface CommandBehavior {
   readonly stopSignals?: readonly StopSignal[]
   /** The command prints until it is stopped, so it also exits when stdout is closed. */
   readonly isStreaming?: boolean
+  /** The command gives up after a set time, so that under --json its warnings can wait for its result. */
+  readonly isBounded?: boolean
   /** Command-specific hints that override the default ones. */
   readonly hints?: Hints
   /** --store may name a sharded store, not only one of its shards. */
@@ -83,11 +85,8 @@ export async function runCommand(
     for (const store of stores)
       shards.push({ ...store, client: openClient(options, { ...store, sessions: behavior.sessions ?? false }) })
     const { client, endpoints, expected } = shards[0]!
-    const onProblem = ({ message }: Error): Promise<unknown> =>
-      write(
-        io.stderr,
-        options.json === true ? `${JSON.stringify({ warning: message })}\n` : `warning: ${printable(message)}\n`,
-      )
+    const stderr = behavior.isBounded === true ? io.stderr : (io.liveStderr ?? io.stderr)
+    const onProblem = ({ message }: Error): Promise<unknown> => warn({ stderr }, options, message)
     exitCode = await command({ client, endpoints, expected, shards, io, signal: controller.signal, onProblem })
   } catch (error) {
     const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error

@@ -4,10 +4,10 @@ import { locationsOf } from '../../client/cluster/client-stores.ts'
 import { ClientError, type CreatedStore, type StoreLocation } from '../../client/index.ts'
 import { withPortOffset } from '../../client/connection/endpoint-address.ts'
 import type { ExpectedStore } from '../../client/connection/store-tracking.ts'
-import { isEmptyFile, restrictToOwner, SecretFile } from '../auth/secret-file.ts'
+import { deliverToken, tokenPathOf } from '../auth/token-output.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { splitNames, type CommonOptions } from '../shared/data-options.ts'
-import { EXIT, writeJson } from '../shared/output.ts'
+import { EXIT } from '../shared/output.ts'
 import { expectStore, openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
 import { waitForStores } from './store-health.ts'
 import { awaited, HINTS, placementText, sameStore } from './stores.ts'
@@ -28,14 +28,11 @@ export const create = (io: DataIo, name: string, options: CreateStoreCommandOpti
 
 async function run(context: CommandContext, name: string, options: CreateStoreCommandOptions): Promise<number> {
   const { client, io, signal } = context
-  const { on, shards, port, output, json } = options
-  const secret = output === undefined ? undefined : SecretFile.claim(output)
+  const { on, shards, port, json } = options
+  const path = tokenPathOf(options)
   const request = { on: on === undefined ? undefined : splitNames([on]), shards, port, signal }
-  const created = await client.stores.create(name, request).catch((error: unknown) => {
-    secret?.drop()
-    throw error
-  })
-  await saveToken(io, created, secret, options)
+  const { created, exitCode } = await deliverToken(io, options, () => client.stores.create(name, request))
+  if (json !== true && exitCode === EXIT.ok) await reportToken(io, created, path)
   const stores = await waitForStores(context, {
     pending: (all) =>
       locationsOf(created)
@@ -45,31 +42,19 @@ async function run(context: CommandContext, name: string, options: CreateStoreCo
     json,
   })
   // If stdout has received the token, it must contain nothing else.
-  const report = created.token !== null && secret === undefined ? io.stderr : io.stdout
+  const report = created.token !== null && path === undefined ? io.stderr : io.stdout
   const own = stores.filter(({ id }) => locationsOf(created).some((location) => location.id === id))
   if (json !== true) await write(report, placementText(own, options))
   await waitForPorts(context, locationsOf(created), options)
-  return EXIT.ok
+  return exitCode
 }
 
-async function saveToken(
-  io: DataIo,
-  created: CreatedStore,
-  secret: SecretFile | undefined,
-  { json }: CommonOptions,
-): Promise<void> {
-  const { token, ...location } = created
-  const { file } = io.stdout
-  if (token === null) secret?.drop()
-  else if (secret !== undefined) secret.keep(`${token}\n`)
-  else if (file !== undefined && isEmptyFile(file)) restrictToOwner(file)
-  if (json === true) await writeJson(io, token !== null && secret !== undefined ? location : created)
-  else if (token !== null) {
-    if (secret === undefined) await write(io.stdout, `${token}\n`)
-    const where = secret === undefined ? '' : `, in ${secret.path}`
-    await write(io.stderr, `created the admin token of ${created.name}${where}; it cannot be retrieved again\n`)
-  } else if (secret !== undefined)
-    await write(io.stderr, `note: ${secret.path} was not written, because main does not enforce accounts\n`)
+async function reportToken(io: DataIo, { name, token }: CreatedStore, path: string | undefined): Promise<void> {
+  const where = path === undefined ? '' : `, in ${path}`
+  if (token !== null)
+    await write(io.stderr, `created the admin token of ${name}${where}; it cannot be retrieved again\n`)
+  else if (path !== undefined)
+    await write(io.stderr, `note: ${path} was not written, because main does not enforce accounts\n`)
 }
 
 /** Waits until the stores respond at every endpoint at which `main` does. Fails if one of them responds at none. */

@@ -1,6 +1,5 @@
 // Runs every code block of the README and docs/ in page order, and checks the output that the page shows.
 // test/support/docs/page.ts lists the markers for blocks that run differently.
-import { spawnSync } from 'node:child_process'
 import { globSync } from 'tinyglobby'
 import { expect, onTestFinished, test } from 'vitest'
 import { handWrittenPart } from '../../../scripts/docs/markdown.ts'
@@ -9,6 +8,7 @@ import { blocksOf, readPage } from '../../support/docs/page.ts'
 import { Reader } from '../../support/docs/reader.ts'
 import { checkCommand } from '../../support/docs/static-checks.ts'
 import type { ShellName } from '../../support/docs/terminal.ts'
+import { programFor } from '../../support/programs.ts'
 import { claimBlock } from '../../support/real-cluster.ts'
 
 /** Marks a page that starts its own nodes. All other pages get the quick start cluster. */
@@ -46,10 +46,8 @@ test.each(PAGES)('%s runs as documented', async (path) => {
   expect(await problemsOf(page, clone)).toBe('')
 })
 
-const hasZsh = spawnSync('zsh', ['--version']).status === 0
-
-// Needs zsh, the default shell of macOS.
-test.skipIf(!hasZsh).each(['README.md', 'docs/guides/tutorial.md'])('%s also runs in zsh', async (path) => {
+test.for(['README.md', 'docs/guides/tutorial.md'])('%s also runs in zsh', async (path, context) => {
+  programFor(context, 'zsh')
   const clone = await openClone(false)
   onTestFinished(() => clone.close())
   expect(await problemsOf(readPage(path), clone, 'zsh')).toBe('')
