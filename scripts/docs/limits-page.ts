@@ -99,7 +99,7 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
     ['`wait` for a key or a lock', time(WIRE.waitMsMax), '`BAD_PARAMETER`; `BAD_REQUEST` in a JSON body'],
     [
       'page of a listing that is not streamed',
-      `${count(WIRE.pageEntriesDefault)} entries by default, at most ${count(WIRE.pageEntriesMax)}; ${size(NODE.pageBytesMax)}`,
+      `${count(WIRE.pageEntriesDefault)} entries by default, at most ${count(WIRE.pageEntriesMax)} without \`Quorate-Page-Limit\`; ${size(NODE.pageBytesMax)}`,
       'the page ends; a larger `limit` is `BAD_PARAMETER`',
     ],
     ['deleted range', `${count(KV.commandKeysMax)} keys`, '`RANGE_TOO_LARGE`; `quorate del` continues in batches'],

@@ -31,6 +31,12 @@ export const HEARTBEAT_HEADER = 'Quorate-Heartbeat'
 export const PARTIAL_PAGE_HEADER = 'Quorate-Partial-Page'
 
 /**
+ * Raises the `limit` of a page, even beyond its maximum. It is a header, because older nodes ignore that and
+ * return `limit` entries.
+ */
+export const PAGE_LIMIT_HEADER = 'Quorate-Page-Limit'
+
+/**
  * Marks the first read of a transaction. The value is the number of its earlier attempts that read this key first,
  * wrote it, and had a conflict. The node may delay the read until it is this transaction's turn.
  */

@@ -1,11 +1,13 @@
 // Tests how the client asks for pages. Binary pages give the same results as the JSON pages of older nodes.
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { BINARY_PAGE, encodePage } from '../../src/api/codec/page-codec.ts'
 import { Client } from '../../src/client/index.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { parsePage } from '../../src/client/keys/pages.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { Listings } from '../../src/node/reads/listings.ts'
 import { casesOf, SEED } from '../support/seed.ts'
+import { VirtualClock } from '../support/virtual-clock.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 const TIMEOUT_MS = 60_000
@@ -17,7 +19,7 @@ beforeEach(async () => {
 afterEach(() => cluster[Symbol.asyncDispose]())
 
 /** A client whose requests for pages pass through `exchange`. */
-function clientWith(exchange): Client {
+function clientWith(exchange, ports = {}): Client {
   const real = new UndiciTransport()
   const send = (request) => real.send(request)
   const transport = {
@@ -25,7 +27,10 @@ function clientWith(exchange): Client {
     stream: (request) => real.stream(request),
     close: () => real.close(),
   }
-  return new Client({ endpoints: cluster.endpoints, followAdvertised: false, timeoutMs: TIMEOUT_MS }, { transport })
+  return new Client(
+    { endpoints: cluster.endpoints, followAdvertised: false, timeoutMs: TIMEOUT_MS },
+    { transport, ...ports },
+  )
 }
 
 async function collect(listing) {
@@ -163,5 +168,98 @@ describe('partial pages', () => {
     await mirror.ready
     expect(keys.map((key) => mirror.get(key)?.text())).toEqual(['v', 'v', 'v'])
     expect(partialPages).toBeGreaterThanOrEqual(12)
+  })
+})
+
+async function fill(count, valueOf = () => '', options = {}) {
+  await using client = cluster.client({ timeoutMs: TIMEOUT_MS })
+  const keys = Array.from({ length: count }, (_, at) => `k/${10_000 + at}`)
+  await Promise.all(keys.map((key, at) => client.put(key, valueOf(at), options)))
+  return keys
+}
+
+/** Records the pages of a client. Each takes `pageMs` on its clock, and none ends early on a busy machine. */
+function recorded({ pageMs = 0, isOld = false } = {}) {
+  const [clock, counts, sizes] = [new VirtualClock(), [], []]
+  const client = clientWith(
+    async (request, send) => {
+      const headers = { ...request.headers, 'quorate-partial-page': 'false' }
+      if (isOld) delete headers['quorate-page-limit']
+      const response = await send({ ...request, headers })
+      counts.push(parsePage(response, request.path.includes('keysOnly')).entries.length)
+      sizes.push(response.body.length)
+      clock.advance(pageMs)
+      return response
+    },
+    { clock },
+  )
+  return { client, counts, sizes, [Symbol.asyncDispose]: () => client.close() }
+}
+
+describe('large pages', () => {
+  test('are read by list only with a larger pageSize, and from nodes that support them', async () => {
+    const keys = await fill(3_500)
+    for (const [options, isOld, counts] of [
+      [{}, false, [1_000, 1_000, 1_000, 500]],
+      [{ pageSize: 2_001 }, false, [2_001, 1_499]],
+      [{ pageSize: 2_001 }, true, [1_000, 1_000, 1_000, 500]],
+      [{ pageSize: Number.MAX_SAFE_INTEGER, reverse: true }, false, [3_500]],
+      [{ pageSize: 5_000, limit: 1_200, keysOnly: true }, false, [1_200]],
+    ]) {
+      await using pages = recorded({ isOld })
+      const listed = (await collect(pages.client.list('k/', options))).map(({ key }) => key)
+      expect(listed).toEqual(options.reverse ? keys.toReversed() : keys.slice(0, options.limit))
+      expect(pages.counts).toEqual(counts)
+    }
+  })
+
+  test('follow the first page of a mirror, as far as its pace allows', async () => {
+    await fill(3_500)
+    for (const [pageMs, counts] of [
+      [0, [1_000, 2_500]],
+      [200, [1_000, 1_250, 1_250]],
+      [400, [1_000, 1_000, 1_000, 500]],
+    ]) {
+      await using pages = recorded({ pageMs })
+      await using mirror = pages.client.mirror({ prefix: 'k/', timeoutMs: 1_000 })
+      await mirror.ready
+      expect([mirror.size, pages.counts]).toEqual([3_500, counts])
+    }
+  })
+
+  test.each([
+    ['values', 2_500, () => 'v'.repeat(2_000), {}],
+    ['notes', 5_500, () => '', { note: '\u{1F600}'.repeat(200) }],
+    ['a large value after a thousand others', 1_001, (at) => 'v'.repeat(at < 1_000 ? 3_500 : 1_000_000), {}],
+  ])('stay within 4 MiB with %s', async (_, count, valueOf, options) => {
+    await fill(count, valueOf, options)
+    await using pages = recorded()
+    expect(await collect(pages.client.list('k/', { pageSize: 100_000 }))).toHaveLength(count)
+    expect(pages.sizes).toHaveLength(2)
+    expect(Math.max(...pages.sizes)).toBeLessThan(4 * 1_048_576)
+  })
+
+  test('end when their time is up, wherever that happens', async () => {
+    const keys = await fill(2_500)
+    const timer = vi.spyOn(Listings.prototype, '$pageTimer')
+    onTestFinished(() => timer.mockRestore())
+    const counts = []
+    await using client = clientWith(async (request, send) => {
+      const response = await send(request)
+      counts.push(parsePage(response, false).entries.length)
+      return response
+    })
+    for (let checksMax = 1; !counts.includes(keys.length); checksMax++) {
+      let checks = 0
+      timer.mockReturnValue(() => false).mockReturnValueOnce(() => ++checks > checksMax)
+      expect((await collect(client.list('k/', { pageSize: 5_000 }))).map(({ key }) => key)).toEqual(keys)
+    }
+    expect(counts).toEqual(expect.arrayContaining([1_000, 2_000]))
+  })
+
+  test('are rejected by page and history', async () => {
+    await using client = cluster.client()
+    await expect(client.page({ limit: 1_001 })).rejects.toThrow('at most 1000 entries')
+    await expect(collect(client.history({ key: 'k' }, { pageSize: 1_001 }))).rejects.toThrow('from 1 to 1000')
   })
 })

@@ -67,8 +67,11 @@ describe('reads that start together', () => {
     const { cluster, client, other, sent } = await start()
     await other.put('b', 'old')
     const read = cluster.node.read.bind(cluster.node)
-    cluster.node.read = (key, options, done) =>
-      read(key, options, (found) => other.put('b', 'new').then(() => done(found)))
+    const writeBefore = async (respond) => {
+      await other.put('b', 'new')
+      respond()
+    }
+    cluster.node.read = (key, options, done) => read(key, options, (found) => void writeBefore(() => done(found)))
     expect(await client.transaction((tx) => texts(tx, ['a', 'b']))).toEqual([undefined, 'old'])
     expect(sent).toHaveLength(1)
   })
@@ -109,6 +112,30 @@ describe('reads that start together', () => {
     expect(outcomes).toEqual(keys.map((key) => (key === 'secret' ? 'COMPACTED' : undefined)))
   })
 
+  test('each need the permission to read their key', async () => {
+    await using cluster = await testCluster({ nodes: 1 })
+    const client = cluster.client()
+    await Promise.all([client.put('app/a', 'allowed'), client.put('secret', 'forbidden')])
+    const { auth } = cluster.client({ token: (await client.auth.init()).token })
+    await auth.change({
+      mode: 'enforce',
+      roles: { app: { grants: [{ prefix: 'app/', allow: ['read'] }] } },
+      accounts: { app: { roles: ['app'] } },
+    })
+    const app = cluster.client({ token: (await auth.createToken('app')).token })
+    const outcomes = await app.transaction((tx) =>
+      Promise.all(
+        ['app/b', 'secret', 'app/a'].map((key) =>
+          tx.get(key).then(
+            (entry) => entry?.text(),
+            ({ status }) => status,
+          ),
+        ),
+      ),
+    )
+    expect(outcomes).toEqual([undefined, 403, 'allowed'])
+  })
+
   test('need a quorum, also after the first read', async () => {
     const { cluster, client } = await simulated()
     await client.transaction(async (tx) => {
@@ -137,14 +164,15 @@ describe('reads that start together', () => {
   })
 })
 
+const pay = (id) => async (tx) => {
+  if ((await tx.get(`paid/${id}`)) !== undefined) return
+  tx.put(`paid/${id}`, '')
+  tx.add('total', 5)
+}
+
 describe('tx.add', () => {
   test('lets a hundred transactions share a counter without a conflict', async () => {
     const { client } = await simulated()
-    const pay = (id) => async (tx) => {
-      if ((await tx.get(`paid/${id}`)) !== undefined) return
-      tx.put(`paid/${id}`, '')
-      tx.add('total', 5)
-    }
     await Promise.all(Array.from({ length: 100 }, (_, id) => client.transaction(pay(id), { attempts: 1 })))
     expect((await client.get('total')).text()).toBe('500')
   })

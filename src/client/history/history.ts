@@ -111,6 +111,11 @@ export async function* listChanges(
   options: HistoryOptions,
 ): AsyncGenerator<Change, void, undefined> {
   const { limit = Infinity, pageSize = WIRE_LIMITS.pageEntriesDefault } = options
+  if (pageSize > WIRE_LIMITS.pageEntriesMax)
+    throw argumentError(
+      'BAD_PARAMETER',
+      `the pageSize of history must be an integer from 1 to ${WIRE_LIMITS.pageEntriesMax}`,
+    )
   const query = [...keysQuery(keys), ...momentsQuery(options), ...(options.values === true ? ['values'] : [])]
   const store = new CursorStore()
   let count = 0

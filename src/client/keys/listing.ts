@@ -1,6 +1,6 @@
 // Range reads: single pages, full listings and counts.
 import { isCount, withoutUndefined } from '../../lib/objects.ts'
-import { PARTIAL_PAGE_HEADER } from '../../api/headers.ts'
+import { PAGE_LIMIT_HEADER, PARTIAL_PAGE_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { unexpected, successfulJson } from '../connection/responses.ts'
 import { rangeOf } from '../options/commands.ts'
@@ -27,20 +27,24 @@ export function rangeArguments(method: 'list' | 'count', range: Key | ListOption
   return Object.keys(overrides).length === 0 ? options : { ...options, ...overrides }
 }
 
-/** Only a caller that follows the cursor may allow a partial page, because such a page can be empty. */
+/**
+ * Only a caller that follows the cursor may allow a partial page, because such a page can be empty. Its `limit` has no
+ * maximum.
+ */
 export function pageRequest(
   format: PageFormat,
   options: PageOptions,
   { allowsPartial = false } = {},
 ): ClientRequest<Page> {
   const { limit, cursor, reverse, keysOnly, separator, revision } = options
-  if (limit !== undefined && limit > WIRE_LIMITS.pageEntriesMax)
+  const isLarge = limit !== undefined && limit > WIRE_LIMITS.pageEntriesMax
+  if (isLarge && !allowsPartial)
     throw argumentError(
       'BAD_PARAMETER',
       `a page has at most ${WIRE_LIMITS.pageEntriesMax} entries; use list() to read more`,
     )
   const query = rangeQuery(options)
-  if (limit !== undefined) query.push(`limit=${limit}`)
+  if (limit !== undefined) query.push(`limit=${Math.min(limit, WIRE_LIMITS.pageEntriesMax)}`)
   if (cursor !== undefined) query.push(`cursor=${encodeURIComponent(cursor)}`)
   if (separator !== undefined) query.push(`separator=${encodeURIComponent(separator)}`)
   if (reverse === true) query.push('reverse')
@@ -56,6 +60,7 @@ export function pageRequest(
     query,
     headers: {
       ...(allowsPartial && PARTIAL_PAGE_HEADERS),
+      ...(isLarge && { [PAGE_LIMIT_HEADER.toLowerCase()]: String(Math.min(limit, PAGE_LIMIT_MAX)) }),
       get accept(): string {
         return format.accept
       },
@@ -70,6 +75,8 @@ export function countRequest(options: CountOptions): ClientRequest<number> {
   return readRequest('count', '/v1/kv', parseCount, { query, headers: COUNT_HEADERS })
 }
 
+/** More than fit into any page, and few enough digits for a header. */
+const PAGE_LIMIT_MAX = 1_000_000
 const PARTIAL_PAGE_HEADERS = { [PARTIAL_PAGE_HEADER.toLowerCase()]: 'true' } as const
 const COUNT_HEADERS = { accept: 'application/json' } as const
 

@@ -205,9 +205,6 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'graceMs':
       return durationExpectation(value, 0, WIRE_LIMITS.waitMsMax)
     case 'pageSize':
-      return isIntegerInRange(value, 1, WIRE_LIMITS.pageEntriesMax)
-        ? undefined
-        : `an integer from 1 to ${WIRE_LIMITS.pageEntriesMax}`
     case 'limit':
     case 'port':
     case 'shards':

@@ -106,7 +106,7 @@ export interface PageOptions extends CountOptions {
 export interface ListOptions extends Omit<PageOptions, 'limit' | 'cursor' | 'separator'> {
   /** Maximum total number of entries. Default: unlimited. */
   readonly limit?: number | undefined
-  /** Entries per request. The default and the maximum are 1,000. A node with a slow disk returns fewer. */
+  /** Maximum entries per request. Default: 1,000. A node ends a page at 4 MiB, or earlier if its disk is slow. */
   readonly pageSize?: number | undefined
 }
 

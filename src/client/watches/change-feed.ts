@@ -183,10 +183,16 @@ export class ChangeFeed {
   /** Any node can serve the next page, so no entry is delivered twice. */
   async *#list(position: { cursor?: string | undefined; revision?: number }): AsyncGenerator<WatchEvent, void> {
     const { key, keysOnly, isFollower } = this.#options
-    const limit = WIRE_LIMITS.pageEntriesMax
+    const { clock, timing } = this.#supervisor.context
+    const { timeoutMs } = timing.deadline(this.#supervisor.timeoutMs)
+    let limit: number = WIRE_LIMITS.pageEntriesMax
     let head: number
     do {
+      const startMs = clock.now()
       const { page, storeAt } = await this.#readPage({ keysOnly, limit, cursor: position.cursor })
+      // A node does not know the speed of the link. At this page's pace, the next takes a quarter of the timeout.
+      const entriesPerMs = page.entries.length / Math.max(1, clock.now() - startMs)
+      limit = Math.max(WIRE_LIMITS.pageEntriesMax, Math.floor((entriesPerMs * timeoutMs) / 4))
       head = storeAt
       position.revision ??= page.revision
       position.cursor = page.cursor

@@ -23,10 +23,10 @@ const get =
   (target, more = {}) =>
   () => ({ method: 'GET', target, ...more })
 const post = (target, body) => () => ({ method: 'POST', target, body: JSON.stringify(body) })
-const batch = (items) => ({
+const batch = (items, headers = {}) => ({
   method: 'POST',
   target: '/v1/batch?timeout=60s',
-  headers: { 'content-type': BATCH_MEDIA_TYPE },
+  headers: { 'content-type': BATCH_MEDIA_TYPE, ...headers },
   body: encodeBatchRequest(items),
 })
 const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
@@ -76,6 +76,7 @@ export const ROUTE_LOADS = {
   'GET /v1/kv/{key}': [(nth) => get(`/v1/kv/${big(nth)}?timeout=60s`)()],
   'GET /v1/kv': [
     get('/v1/kv?prefix=big/&timeout=60s'),
+    get('/v1/kv?timeout=60s', { headers: { 'quorate-page-limit': '1000000' } }),
     get('/v1/kv?timeout=60s', { headers: { accept: 'application/x-ndjson' } }),
   ],
   'GET /v1/history': [get('/v1/history?prefix=big/&values&timeout=60s')],
@@ -84,7 +85,13 @@ export const ROUTE_LOADS = {
   ],
   // oxlint-disable-next-line no-thenable -- the name of a transaction's branch
   'POST /v1/txn': [post('/v1/txn?timeout=60s', { then: four(0).map((key) => ({ get: { key } })) })],
-  'POST /v1/batch': [(nth) => batch(four(nth).map((key) => ({ op: 'read', key, consistency: 'linearizable' })))],
+  'POST /v1/batch': [{}, { 'quorate-snapshot': 'latest' }].map(
+    (headers) => (nth) =>
+      batch(
+        four(nth).map((key) => ({ op: 'read', key, consistency: 'linearizable' })),
+        headers,
+      ),
+  ),
   'GET /v1/leases/{id}': [get(`/v1/leases/${LEASE}?timeout=60s`)],
   'POST /v3/{call}': [post('/v3/kv/range', { key: base64('big/2'), range_end: base64('big/6') })],
   ...emptyRoutes(
