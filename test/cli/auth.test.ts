@@ -175,8 +175,9 @@ it('list shows missing permissions, except those that have since been granted', 
   expect((await auth(['list', ...admin])).stdout.toString()).not.toContain('would be rejected')
 })
 
+const asAdmin = (...args) => auth([...args, '--token-file', pathOf('admin.token')])
+
 describe('replacing a role or the roles of an account', () => {
-  const asAdmin = (...args) => auth([...args, '--token-file', pathOf('admin.token')])
   const WEB = ['role', 'web', '--read', "it's $a/", '--write', 'one=', '--lock', '', '--cluster', 'metrics']
   beforeEach(async () => {
     await auth(['init', '--output', pathOf('admin.token')])

@@ -10,15 +10,16 @@ const { deleteKey, readKey, readMetadata } = await import('../../src/ui/api-clie
 vi.useRealTimers()
 afterAll(() => vi.unstubAllGlobals())
 
+function giveUp(error) {
+  throw error
+}
+
 it.each([
   [404, 'no route'],
   [404, '{"code":"KEY_NOT_FOUND"}'],
   [200, '<h1>Sign in</h1>'],
 ])('the response %i %s of a proxy is neither a value, a missing key nor a write', async (status, body) => {
   vi.stubGlobal('fetch', async () => new Response(body, { status }))
-  const giveUp = (error) => {
-    throw error
-  }
   for (const call of [readKey, readMetadata, (key) => deleteKey(key, 2, giveUp)])
     await expect(call('a')).rejects.toMatchObject({ code: 'UNREACHABLE' })
 })

@@ -55,7 +55,9 @@ export async function replaceFile<T>(
     await nodeFileSystem.syncDirectory(dirname(target))
     return result
   } catch (error) {
-    await handle.close().finally(() => rm(temporary, { force: true }))
+    // The first error is the cause.
+    await handle.close().catch(() => {})
+    await rm(temporary, { force: true })
     throw error
   }
 }
