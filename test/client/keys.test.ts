@@ -15,6 +15,7 @@ function decode(target: string): Buffer {
 
 /** Returns the path as a URL parser normalizes it. */
 const parsed = (target: string): string => new URL(`http://host${target}`).pathname
+const normalized = (target: string): string => posix.normalize(parsed(target))
 
 describe('the request path of a key', () => {
   const odd = [
@@ -91,7 +92,6 @@ describe('the request path of a key', () => {
 
 test(`a lock's name survives a normalized path, and its slashes are encoded only if necessary (SEED=${SEED})`, () => {
   const prng = new Prng(`lock names ${SEED}`)
-  const normalized = (target) => posix.normalize(parsed(target))
   for (let round = 0; round < 2_000; round++) {
     const segments = Array.from({ length: prng.between(2, 4) }, () =>
       prng.pick(['', '.', '..', 'a', '.b', 'é :?#\\', '%2F']),
