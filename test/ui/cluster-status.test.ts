@@ -26,10 +26,11 @@ const cluster = (tolerance, members = ['n1', 'n2', 'n3'].map((name) => member(na
   ...more,
 })
 
+const store = (health) => ({ stores: [{ name: 'orders', health, problems: [] }] })
+
 describe('the cluster summary', () => {
   const low = { lowSpace: true }
   const down = { reachable: false }
-  const store = (health) => ({ stores: [{ name: 'orders', health, problems: [] }] })
   it.each([
     ['bad', 'Out of disk space', [low], {}],
     ['bad', 'Out of disk space', [{}, low], {}],

@@ -128,14 +128,14 @@ function sendEtcdHealth({ context, responder, request, reply }: EndpointCall): v
   const query = new URLSearchParams(queryOf(request.target))
   const report = responder.node.readiness()
   const { ok, checks } = report
-  const failed = Object.keys(checks).filter((name) => checks[name] !== 'ok')
+  const failed = new Set(Object.keys(checks).filter((name) => checks[name] !== 'ok'))
   const ignoresSpace = query.getAll('exclude').includes('NOSPACE')
   const isServing = isTrue(query.get('serializable'))
-    ? responder.node.liveness().ok && (!failed.includes('disk') || ignoresSpace)
+    ? responder.node.liveness().ok && (!failed.has('disk') || ignoresSpace)
     : ok || (ignoresSpace && lacksOnlySpace(report))
   const stores = query.get('stores') === '' || isTrue(query.get('stores')) ? context.services.stores : undefined
   const isHealthy = isServing && !responder.isLeaving && (stores?.startupCheck() ?? 'ok') === 'ok'
-  const reason = !isHealthy && failed.includes('progress') ? { reason: checks['progress'] } : {}
+  const reason = !isHealthy && failed.has('progress') ? { reason: checks['progress'] } : {}
   responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy), ...reason })
 }
 
