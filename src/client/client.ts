@@ -283,7 +283,7 @@ export class Client {
   async page(options: PageOptions = {}): Promise<Page> {
     checkOptions(options, ALLOWED.page)
     checkScope(options)
-    return this.#core.run(pageRequest(this.#core.pages, options), options)
+    return this.#core.run(pageRequest(this.#core, options), options)
   }
 
   /** Counts the keys in a range. As in `list`, a string or bytes are short for `{ prefix }`. */

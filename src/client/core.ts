@@ -26,7 +26,6 @@ import { checkText } from './options/option-checks.ts'
 import { WriteChecks } from './options/write-checks.ts'
 import type { WriteOutcome } from './sessions/pending-write.ts'
 import { isRejection, preconditionError, rejectionError, unexpectedResultError } from './errors/result-errors.ts'
-import { PageFormat } from './keys/pages.ts'
 import { ReadBatcher } from './calls/read-batcher.ts'
 import { changesKeys, metadataQuery, ChangeMetadataSource, type AnnotatedCommand } from './sessions/change-metadata.ts'
 import type { RequestKind } from './connection/retry-policy.ts'
@@ -61,7 +60,8 @@ export class ClientCore implements CallHost {
   sessions: SessionWriter | undefined
   readonly metadata: ChangeMetadataSource
   readonly checks: WriteChecks
-  readonly pages: PageFormat = new PageFormat()
+  /** A gateway has damaged a page of a listing, probably because it does not know that the media type is binary. */
+  needsJsonPages = false
   readonly order: WriteOrder = new WriteOrder(this)
   readonly releases: ReleaseOrder = new ReleaseOrder(this)
   #isClosed = false

@@ -111,6 +111,7 @@ describe('a binary page', () => {
 
 describe.each([
   ['UTF-8', (body) => Buffer.from(body.toString())],
+  ['UTF-8 from Latin-1', (body) => Buffer.from(body.toString('latin1'))],
   ['base64', (body) => Buffer.from(body.toString('base64'))],
 ])('behind a gateway that converts binary pages to %s', (_, convert) => {
   test.each([

@@ -15,7 +15,7 @@ import { checkScope } from '../options/scope-check.ts'
 import { omitValues } from '../entries/placeholders.ts'
 import { CursorStore } from '../connection/store-tracking.ts'
 import type { TransportResponse } from '../connection/transport.ts'
-import type { Page, PageFormat } from './pages.ts'
+import { PAGE_TYPES, parsePage, type Page } from './pages.ts'
 
 /** Validates and merges the two arguments of `list` or `count`. The first is a prefix or an object with options. */
 export function rangeArguments(method: 'list' | 'count', range: Key | ListOptions, others: ListOptions): ListOptions {
@@ -32,7 +32,7 @@ export function rangeArguments(method: 'list' | 'count', range: Key | ListOption
  * maximum.
  */
 export function pageRequest(
-  format: PageFormat,
+  core: ClientCore,
   options: PageOptions,
   { allowsPartial = false } = {},
 ): ClientRequest<Page> {
@@ -52,20 +52,22 @@ export function pageRequest(
   if (revision !== undefined) query.push(`revision=${revision}`)
   query.push(...freshness(options))
   const parse = (response: TransportResponse): Page => {
-    const page = format.parse(response, keysOnly === true)
+    const page = parsePage(response, keysOnly === true)
     if (keysOnly === true) omitValues(page.entries)
     return page
   }
-  return readRequest('list', '/v1/kv', parse, {
+  const request = readRequest('list', '/v1/kv', parse, {
     query,
     headers: {
       ...(allowsPartial && PARTIAL_PAGE_HEADERS),
       ...(isLarge && { [PAGE_LIMIT_HEADER.toLowerCase()]: String(Math.min(limit, PAGE_LIMIT_MAX)) }),
+      // Each attempt reads this again.
       get accept(): string {
-        return format.accept
+        return core.needsJsonPages ? 'application/json' : PAGE_TYPES
       },
     },
   })
+  return { ...request, onFailure: ({ status }) => void (core.needsJsonPages ||= status === 200) }
 }
 
 export function countRequest(options: CountOptions): ClientRequest<number> {
@@ -117,7 +119,7 @@ export async function* listEntries(
   let cursor: string | undefined
   do {
     const size = Math.min(left, pageSize ?? WIRE_LIMITS.pageEntriesMax)
-    const request = pageRequest(core.pages, { ...rest, cursor, limit: size }, { allowsPartial: true })
+    const request = pageRequest(core, { ...rest, cursor, limit: size }, { allowsPartial: true })
     const page: Page = await store.read(core, request, options)
     if (cursor === undefined) onRevision(page.revision)
     // `yield*` would create several promises for each entry.

@@ -28,20 +28,8 @@ export interface Page {
   readonly cursor: string | undefined
 }
 
-/** Chooses the format of one client's pages. A gateway may damage a media type that it does not know to be binary. */
-export class PageFormat {
-  /** The `Accept` header of the next attempt. */
-  accept = `${BINARY_PAGE}, application/json;q=0.5`
-
-  parse(response: TransportResponse, keysOnly: boolean): Page {
-    try {
-      return parsePage(response, keysOnly)
-    } catch (error) {
-      if (response.status === 200) this.accept = 'application/json'
-      throw error
-    }
-  }
-}
+/** The `Accept` header of a request for a page. */
+export const PAGE_TYPES = `${BINARY_PAGE}, application/json;q=0.5`
 
 export function parsePage(response: TransportResponse, keysOnly: boolean): Page {
   const type = header(response, 'content-type')?.split(';', 1)[0]!.trim().toLowerCase()

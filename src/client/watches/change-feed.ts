@@ -212,7 +212,7 @@ export class ChangeFeed {
   async #readPage(options: PageOptions): Promise<{ page: Page; storeAt: number }> {
     const { key, prefix, from, to } = this.#options
     const range = key === undefined ? { prefix, from, to } : boundsOfKey(key)
-    const request = pageRequest(this.#core.pages, { ...range, ...options }, { allowsPartial: true })
+    const request = pageRequest(this.#core, { ...range, ...options }, { allowsPartial: true })
     const parse: ClientRequest<{ page: Page; storeAt: number }>['parse'] = (response, attempt) => ({
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,

@@ -4,7 +4,7 @@ import { markdown, markdownTable } from '../../../scripts/bench/report.ts'
 
 test('cells are escaped', () => {
   expect(markdownTable({ head: ['a', 'b'], rows: [['x|y', 'two\nlines']] })).toBe(
-    '| a | b |\n| --- | --- |\n| x\\|y | two lines |',
+    '| a | b |\n|---|---|\n| x\\|y | two lines |',
   )
 })
 
@@ -24,7 +24,7 @@ test('each part has its time, tables and notes', () => {
       },
     ],
   )
-  expect(text).toContain('### Numbers\n\n| n |\n| --- |\n| 1 |')
+  expect(text).toContain('### Numbers\n\n| n |\n|---|\n| 1 |')
   expect(text).toContain('A caption.\n\n- mind this')
   expect(text).toContain('took 7 s')
 })
