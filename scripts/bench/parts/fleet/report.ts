@@ -20,7 +20,7 @@ export const limitTable = (searches: ReadonlyMap<FleetSetup, FleetSearch>): Tabl
   title: 'Clients that hold through a rolling restart',
   head: ['', 'Largest fleet that held', 'Smallest fleet that failed', 'Pause with which that fleet held'],
   rows: [...searches].map(([setup, search]) => [nameOfSetup(setup)].concat(limitCells(search))),
-  caption: `Each client mirrors a prefix and registers a key with a TTL of ${TTL_SECONDS} s, and a fleet holds if no registration expires and all clients recover within ${OBSERVED_MS_MAX / 1_000} s.`,
+  caption: `Each client mirrors a prefix and registers a key with a TTL of ${TTL_SECONDS} s, and a fleet holds if no registration expires and all clients have recovered ${OBSERVED_MS_MAX / 1_000} s after the fault has ended; a mirror's delay can be longer, because it includes time during the fault.`,
 })
 
 function limitCells(search: FleetSearch): string[] {
