@@ -403,10 +403,10 @@ export class Client {
 
   /**
    * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. Give
-   * each process its own key. It is written again if it expires or is deleted, but not while another write replaces it.
-   * If several processes register one key, the last to start takes it over. When that key is gone, any of the others
-   * may write it. The registration keeps the process alive. A process warning reports each time that a missing key is
-   * written again.
+   * each process its own key. If the key expires or is deleted, the client writes it again and emits a process warning.
+   * If another writer overwrites the key, the client leaves that value alone. If several processes register one key,
+   * the last to start takes it over, and any of the others may write it once it is gone. The registration keeps the
+   * process alive.
    */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
   keepRegistered<R extends UpdatableRegistration = UpdatableRegistration>(
@@ -453,8 +453,8 @@ export class Client {
   }
 
   /**
-   * Acquires a lock. Waiters are served in FIFO order. Rejects with LOCKED after `waitMs`, and one further read
-   * that names the holder. Locks are not reentrant: a holder that acquires its lock again waits for itself.
+   * Acquires a lock. Waiters are served in FIFO order. If `waitMs` elapses, the client reads who holds the lock, and
+   * then rejects with LOCKED. Locks are not reentrant: a holder that acquires its lock again waits for itself.
    */
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     checkOptions(options, ALLOWED.lock)
@@ -662,7 +662,7 @@ export class Client {
    * Closes the client, and the clients that `store` and `shards` returned. Closing twice has no effect.
    * - Pending calls reject with CLOSED. A write that was already sent may still be applied, so await writes first.
    * - `for await` loops over watches end normally. Those over scans, backups and observers throw CLOSED.
-   * - Waiters, registrations and candidates are removed from the store, for which it waits up to two seconds.
+   * - Waiters, registrations and candidates are removed from the store. This delays `close` by at most two seconds.
    * - Leases and held locks are not released. Their signals are aborted, and they expire after their TTL.
    */
   async close(): Promise<void> {

@@ -15,7 +15,7 @@ export interface LeadOptions extends Omit<LockOptions, 'waitMs'> {
   /** Closes the candidacy. */
   readonly signal?: AbortSignal | undefined
   /**
-   * How long a leader that is closed waits for its function to return before it resigns, in milliseconds. Meanwhile,
+   * How long closing the candidacy waits for `work` to return before it resigns, in milliseconds. Meanwhile,
    * `leadership.signal` is aborted, but fenced writes still succeed. Closing the client ends the wait. Default: 0.
    */
   readonly graceMs?: number | undefined
@@ -64,7 +64,7 @@ export class Candidacy implements AsyncDisposable {
     return this.#leadership?.signal.aborted === false
   }
 
-  /** Resigns or leaves the queue. Aborts `leadership.signal`, and waits for `work` only with `graceMs`. */
+  /** Resigns or leaves the queue. Aborts `leadership.signal`. Waits for `work` to return only if `graceMs` is set. */
   async close(): Promise<void> {
     this.#supervisor.close()
     await this.#ended

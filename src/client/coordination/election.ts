@@ -43,11 +43,11 @@ export class Election {
   }
 
   /**
-   * Campaigns until the candidate is closed, also after the leadership was lost. `work` is called each time that this
-   * candidate is elected, and must stop when `leadership.signal` is aborted. If `work` throws, the candidate reports
-   * the error, resigns and campaigns again. If `work` returns, it remains the leader. After a loss, the next
-   * campaign waits up to ten seconds for `work` to return. If it is still running when it is called again, that is
-   * reported to `onProblem`.
+   * Campaigns, and campaigns again whenever the leadership is lost, until the candidacy is closed. `work` is called
+   * each time that this candidate is elected, and must stop when `leadership.signal` is aborted. If `work` throws, the
+   * candidate reports the error, resigns and campaigns again. If `work` returns, the candidate remains the leader.
+   * After a loss, the next campaign waits up to ten seconds for `work` to return. If the earlier call is still running
+   * when `work` is called again, `onProblem` is notified.
    */
   lead(value: string | Uint8Array, work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Candidacy {
     checkOptions(options, ALLOWED.lead)

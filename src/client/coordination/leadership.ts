@@ -36,7 +36,7 @@ export class Leadership {
 
   /**
    * This signal is aborted after `resign`, or when leadership may have been lost. Stop acting as the leader when this
-   * happens. Its timing is that of `Lock.signal`.
+   * happens. A loss is noticed as quickly as with `Lock.signal`.
    */
   get signal(): AbortSignal {
     return this.#signal

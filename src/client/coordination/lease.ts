@@ -21,8 +21,8 @@ import {
 
 export interface LeaseOptions extends CallOptions {
   /**
-   * TTL in milliseconds. The lease expires if it is not renewed within this time. The client gives it up after 90% of
-   * it.
+   * TTL in milliseconds. The lease expires if it is not renewed within this time. The client treats the lease as lost
+   * after 90% of the TTL without a renewal.
    */
   readonly ttlMs: number
 }

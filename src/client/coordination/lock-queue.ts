@@ -23,9 +23,9 @@ import { outlastsSilence, waitInQueue, type QueueProtocol, type WaiterEntry } fr
 
 export interface LockOptions extends RecoveryOptions {
   /**
-   * TTL in milliseconds. The lock is lost if the client cannot renew it within 90% of this time. Default: 15,000. With
-   * a longer TTL, a waiter that has been silent for 15 s when its turn comes is passed over, and later moves to the
-   * end.
+   * TTL in milliseconds. The lock is lost if the client cannot renew it within 90% of this time. Default: 15,000. If
+   * the TTL is longer than that, a waiter loses its turn if it has been silent for 15 s, and later moves to the end of
+   * the queue.
    */
   readonly ttlMs?: number | undefined
   /**
@@ -37,7 +37,8 @@ export interface LockOptions extends RecoveryOptions {
   readonly owner?: string | undefined
   /**
    * Timeout for each request in milliseconds (1 to 60,000). It does not limit the wait: during an outage, the call
-   * retries for `waitMs` plus this time. Default: the client's `timeoutMs`, whose own default can grow to 30 s.
+   * retries for `waitMs` plus this time. Default: the client's `timeoutMs`. If neither is set, a request can take up to
+   * 30 s on a slow cluster.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the wait, which rejects with ABORTED within a second. It does not release an acquired lock. */

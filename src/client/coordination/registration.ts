@@ -33,9 +33,9 @@ export interface Registration extends AsyncDisposable {
   readonly ready: Promise<void>
   /**
    * Whether the last renewal succeeded and found the key. It can take 90% of the TTL to notice an outage. A key that
-   * was deleted is written again at the next renewal, within a third of the TTL. After any write without the
-   * registration's lease, this is false until that key is gone. Do not attach other keys to the lease, which would hide
-   * its absence.
+   * was deleted is written again at the next renewal, within a third of the TTL. If another writer overwrites the key
+   * without the registration's lease, this is false until the key is deleted or expires. Do not attach other keys to
+   * the lease, because the client would then miss a deletion of the registered key.
    */
   readonly isRegistered: boolean
   /**
@@ -50,10 +50,10 @@ export interface UpdatableRegistration extends Registration, Omittable<Updatable
 
 interface Updatable {
   /**
-   * Changes the value, and resolves when the key has it or that of a later call. Writes the key again if it is missing.
-   * Rejects with PRECONDITION_FAILED if another writer has replaced the key, and like `put` during an outage. In both
-   * cases the registration keeps the value, and writes it as soon as a renewal finds that it can. A write that
-   * keeps the registration's lease does not count as another writer's.
+   * Changes the value, and writes the key again if it is missing. Resolves once the key has this value, or the value of
+   * a later `update`. Rejects with PRECONDITION_FAILED if another writer has replaced the key. During an outage, it
+   * rejects as `put` does. After either failure, the registration remembers the value, and writes it at the first
+   * renewal at which that is possible. A write that keeps the registration's lease does not count as another writer's.
    */
   update(value: string | Uint8Array): Promise<void>
 }

@@ -23,13 +23,14 @@ import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 
 export interface LineOptions extends RecoveryOptions {
   /**
-   * TTL in milliseconds. The permit is lost if the client cannot renew it within 90% of this time. Default: 15,000.
-   * With a longer TTL, a waiter that has been silent for 15 s when its turn comes is passed over.
+   * TTL in milliseconds. The permit is lost if the client cannot renew it within 90% of this time. Default: 15,000. If
+   * the TTL is longer than that, a waiter loses its turn if it has been silent for 15 s.
    */
   readonly ttlMs?: number | undefined
   /**
-   * If set, the call rejects if a request to join the queue does not succeed within this time. Removing its entry can
-   * take as long again. To limit the whole wait, pass a `signal` such as `AbortSignal.timeout(10_000)`.
+   * If set, the call rejects if a request to join the queue does not succeed within this time. The client then removes
+   * its queue entry, which can take the same time again. To limit the whole wait, pass a `signal` such as
+   * `AbortSignal.timeout(10_000)`.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the wait, which rejects with ABORTED within a second. It does not release an acquired permit or lock. */
@@ -46,7 +47,7 @@ export class Hold {
 
   /**
    * This signal is aborted after `release`, or when the permit or lock may have been lost. Stop the protected work when
-   * this happens. Its timing is that of `Lock.signal`; deleting the holder's key is a forced release.
+   * this happens. A loss is noticed as quickly as with `Lock.signal`. Deleting the holder's key is a forced release.
    */
   get signal(): AbortSignal {
     return this.#lease.signal

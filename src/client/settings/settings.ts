@@ -61,8 +61,8 @@ export interface SettingsOptions extends CallOptions {
    */
   readonly fallbackToDefaults?: boolean | undefined
   /**
-   * Timeout for each request in milliseconds (1 to 60,000). Only the initial load fails when it elapses. Default: the
-   * client's `timeoutMs`.
+   * Timeout for each request in milliseconds (1 to 60,000). A timeout fails the initial load. After that, reads that
+   * time out are retried. Default: the client's `timeoutMs`.
    */
   readonly timeoutMs?: number | undefined
   /** Closes the settings. During the initial load, the call rejects with ABORTED. */

@@ -27,7 +27,8 @@ import { SnapshotReader } from './snapshot-reader.ts'
 export interface TransactionOptions extends NotedOptions {
   /**
    * Timeout for each read and each commit, in milliseconds (1 to 60,000). Default: the client's `timeoutMs`. To limit
-   * the whole transaction, use `signal`, which fails its reads and its commit, but does not interrupt the function.
+   * the whole transaction, use `signal`. Aborting it makes the reads and the commit fail, but does not interrupt the
+   * function.
    */
   readonly timeoutMs?: number | undefined
   /** Maximum number of attempts before rejecting with CONFLICT. Default: 16. */

@@ -196,7 +196,10 @@ export interface Comparison {
 
 /** The result of `when`. */
 export interface EntryComparison extends Comparison {
-  /** Succeeds if the key is still as `get` returned it, also if that was `undefined`. Not available for a range. */
+  /**
+   * Succeeds if the key is still as `get` returned it. With `undefined`, the key must still be missing. Not available
+   * for a range.
+   */
   isUnchanged(entry: Entry | undefined): Compare
 }
 

@@ -40,8 +40,8 @@ export interface MirrorChange {
 /** What a mirror's listeners receive. */
 export interface MirrorUpdate extends MirrorChange {
   /**
-   * True for the last change of a transaction or of a listing, and for a single write. The mirror then holds a state
-   * that the store has had, which it may not while this is false.
+   * True for the last change of a transaction or of a listing, and for a single write. The mirror then matches a state
+   * that the store has had. While this is false, the mirror may be only partly updated.
    */
   readonly isComplete: boolean
 }
@@ -88,8 +88,8 @@ const isSameEntry = (a: Entry | undefined, b: Entry | undefined): boolean =>
   Buffer.compare(a.value, b.value) === 0
 
 /**
- * An in-memory copy of all entries under a prefix. Outside its listeners, it never shows a part of a transaction. The
- * values are shared, so do not modify them.
+ * An in-memory copy of all entries under a prefix. Only its listeners can see a partly applied transaction. The values
+ * are shared, so do not modify them.
  */
 export class Mirror implements Iterable<readonly [Key, Entry]> {
   readonly #supervisor: Supervisor

@@ -13,7 +13,10 @@ export interface EmbedOptions {
    * `join`, the node forms a single-node cluster.
    */
   readonly cluster?: Readonly<Record<string, string>>
-  /** Peer addresses (host:port) of a running cluster to join. Set this node's with the setting `peer-listen`. */
+  /**
+   * Peer addresses (host:port) of a running cluster to join. The setting `peer-listen` gives this node's own peer
+   * address.
+   */
   readonly join?: readonly string[]
   /** The address (host:port) for clients in other processes and for the web UI. By default, no HTTP port is opened. */
   readonly listen?: string | false
