@@ -221,10 +221,11 @@ describe('after all idle connections were dropped silently', () => {
   })
 
   test('connection replacement: a call succeeds although other requests to the address get responses', async () => {
-    const client = await dropped(inParallel)
+    const client = await dropped(inParallel, { sessions: false })
     let isDone = false
     const version = client.version().finally(() => (isDone = true))
-    await expect.poll(() => client.get('key').then(() => isDone)).toBe(true)
+    // These writes have their own pool, so they get a new connection.
+    await expect.poll(() => client.put('key', '').then(() => isDone)).toBe(true)
     await version
   })
 
@@ -280,7 +281,7 @@ test('a request in flight continues when its address is given up, until the tran
     transport.send({ endpoint: url, method: 'GET', path: '/version', headers: {}, body: undefined, cancellation })
   relays[0].state = 'silent'
   const pending = send().catch((error: unknown) => error)
-  await expect.poll(() => relays[0].connections).toBe(1)
+  await expect.poll(() => [...relays[0].sockets].some(({ bytesRead }) => bytesRead > 0)).toBe(true)
   relays[0].state = 'leaderless'
   expect(await send()).toMatchObject({ status: 503 })
   expect(await send()).toMatchObject({ status: 200 })

@@ -263,8 +263,8 @@ export interface ClientOptions {
    */
   readonly timeoutMs?: number | undefined
   /**
-   * `leader` (default) sends reads to the leader, and `any` spreads them over all nodes. `first` sends them to the first
-   * of the `endpoints` that works, so list the nearest node first. All three are linearizable.
+   * `leader` (default) sends reads to the leader, and `any` spreads them over all nodes. `first` sends them to the
+   * first of the `endpoints` that works, so list the nearest node first. All three are linearizable.
    */
   readonly readFrom?: 'leader' | 'any' | 'first' | undefined
   /**
