@@ -13,6 +13,9 @@ export const LEVELDB_MAPS_FILES = !IS_WINDOWS
 /** Whether LevelDB locks a database by opening its lock file exclusively, which any other open handle prevents. */
 export const LEVELDB_LOCKS_BY_OPENING = IS_WINDOWS
 
+/** On Windows, LevelDB opens its text file LOG in a legacy code page, and runs without the file if that fails. */
+export const levelDbWritesReport = (directory: string): boolean => !IS_WINDOWS || /^[ -~]*$/.test(directory)
+
 export async function syncFile(path: string): Promise<void> {
   // The file may be read-only. Only Windows needs write access for a sync.
   if (IS_WINDOWS) await fs.chmod(path, 0o600)

@@ -2,9 +2,10 @@
 // in `--data-dir=~/x`.
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
+import { sep } from 'node:path'
 
 const QUOTED = /^(["'])(.*)\1$/s
-const HOME = /^~(?=\/|$)/
+const HOME = new RegExp(`^~(?=[/\\${sep}]|$)`)
 /** Matches `~anna`, `$HOME`, `${HOME}` and `$(pwd)`. */
 const SHELL_SYNTAX = /^~|\$[A-Za-z_{(]/
 

@@ -4,7 +4,7 @@
 // Each log therefore has a second name during the opening. After such an error, the logs of that opening return in
 // their order, under numbers that LevelDB has yet to replay. Nothing was written since, so a second replay is harmless.
 import { promises as fs } from 'node:fs'
-import { linkOrCopy, syncFile } from '../../../platform/files.ts'
+import { levelDbWritesReport, linkOrCopy, syncFile } from '../../../platform/files.ts'
 import { readWholeFile } from '../../file-system.ts'
 import { nodeFileSystem } from '../../node-file-system.ts'
 import { fileName } from './leveldb-manifest.ts'
@@ -20,6 +20,7 @@ export async function keepLogs(where: string): Promise<void> {
   if ((await nodeFileSystem.stat(`${where}/CURRENT`)) === undefined) return
   await releaseLogs(where)
   const { logNumber } = await readIntactVersion(where)
+  if (!levelDbWritesReport(where)) return
   // An older log is obsolete. Replaying it would override later writes.
   for (const name of await fs.readdir(where))
     if (name.endsWith('.log') && parseInt(name) >= logNumber)
