@@ -6,6 +6,7 @@ import { errorOfRejection, REJECTIONS } from '../../src/api/rejections.ts'
 
 const SOURCES = new URL('../../src/', import.meta.url)
 const files = readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })
+  .map((path) => path.replaceAll('\\', '/'))
   .filter((path) => path.endsWith('.ts') && !/^(client|cli|ui)\//.test(path))
   .sort()
   .map((path) => ({ path, text: readFileSync(new URL(path, SOURCES), 'utf8') }))

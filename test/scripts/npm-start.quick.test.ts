@@ -5,8 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-
-const IS_WINDOWS = process.platform === 'win32'
+import { IS_WINDOWS, skipOnWindows } from '../support/systems.ts'
 
 function npmStart(build, program, args = '') {
   const cwd = mkdtempSync(join(tmpdir(), 'quorate start '))
@@ -35,8 +34,8 @@ test('starts nothing if the build fails', async () => {
   expect(await npmStart('process.exit(3)', 'console.log("started")').result).toEqual({ code: 3, output: '' })
 })
 
-test.for(['SIGINT', 'SIGTERM'] as const)('%s to npm reaches the cluster', async (signal, { skip }) => {
-  skip(IS_WINDOWS, 'Windows has no signals')
+test.for(['SIGINT', 'SIGTERM'] as const)('%s to npm reaches the cluster', async (signal, context) => {
+  skipOnWindows(context, 'Windows has no signals')
   const program = `process.on('${signal}', () => process.exit(9)); console.log('started'); setTimeout(() => {}, 60_000)`
   const { npm, result } = npmStart('', program)
   await once(npm.stdout, 'data')

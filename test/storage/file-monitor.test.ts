@@ -1,6 +1,7 @@
 // The file monitor on a real log and real databases: it reports every loss, and nothing that the node does itself.
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
+import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { FileMonitor } from '../../src/storage/file-monitor.ts'
 import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
@@ -9,7 +10,10 @@ import { ManifestReader, readVersion } from '../../src/storage/state-db/disk/lev
 import { openRaftLog } from '../../src/storage/wal/open-raft-log.ts'
 import { systemClock } from '../../src/system-clock.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
+import { skipOnWindows } from '../support/systems.ts'
 import { silent, temporaryDirectory } from './support.ts'
+
+const OPEN_FILES_STAY = 'Windows may keep an open file from being deleted or replaced'
 
 let temporary, monitor, warn
 
@@ -74,7 +78,7 @@ const deleteAll = (pattern) => (where) => {
   for (const name of fs.readdirSync(where)) if (pattern.test(name)) fs.rmSync(`${where}/${name}`)
 }
 
-it.each([
+it.for([
   ['its SSTables', deleteAll(/\.ldb$/), /\d+\.ldb is missing/],
   ['its log', deleteAll(/\.log$/), /its log file is missing/],
   ['its manifest', deleteAll(/^MANIFEST/), /MANIFEST-\d+ is missing/],
@@ -96,7 +100,8 @@ it.each([
     /was replaced/,
     'STATE_CORRUPTION',
   ],
-])('reports a state that has lost %s', async (_, lose, message, code = 'START_AGAIN') => {
+])('reports a state that has lost %s', async ([, lose, message, code = 'START_AGAIN'], context) => {
+  skipOnWindows(context, OPEN_FILES_STAY)
   const { engine, where } = await openState()
   for (let nth = 0; nth < 2; nth++) await writeSome(engine)
   await vi.waitUntil(async () => (await readVersion(where)).tables.size > 0, 60_000)
@@ -107,13 +112,14 @@ it.each([
   await expect.poll(() => loss).toMatchObject({ code, message: expect.stringMatching(message) })
 })
 
-it.each([
+it.for([
   ['deleted', (path) => fs.rmSync(path), 'was deleted or moved'],
   ['replaced', (path) => fs.renameSync(`${path}.copy`, path), 'was replaced'],
   ['truncated', (path) => fs.truncateSync(path), 'was truncated'],
-])('names an open file that was %s as the cause of a failure', async (_, change, message) => {
+] as const)('names an open file that was %s as the cause of a failure', async ([how, change, message], context) => {
+  if (how !== 'truncated') skipOnWindows(context, OPEN_FILES_STAY)
   onTestFinished(() => temporary.remove())
-  const path = `${temporary.path}/file`
+  const path = join(temporary.path, 'file')
   for (const name of [path, `${path}.copy`]) fs.writeFileSync(name, 'content')
   // Without a clock that runs, a slow check cannot time out.
   const patient = new FileMonitor(temporary.path, new VirtualClock(), silent)
@@ -126,9 +132,10 @@ it.each([
   expect(await patient.explain(failure)).toBe(failure)
 })
 
-it('fails a write to a file that was deleted half a second earlier, without a poll', async () => {
+it('fails a write to a file that was deleted half a second earlier, without a poll', async (context) => {
+  skipOnWindows(context, OPEN_FILES_STAY)
   onTestFinished(() => temporary.remove())
-  const path = `${temporary.path}/file`
+  const path = join(temporary.path, 'file')
   fs.writeFileSync(path, 'content')
   let nowMs = 0
   const { fileSystem } = new FileMonitor(temporary.path, { now: () => nowMs }, silent)
@@ -141,7 +148,8 @@ it('fails a write to a file that was deleted half a second earlier, without a po
   await handle.close()
 })
 
-it('only logs a check that fails for another reason', async () => {
+it('only logs a check that fails for another reason', async (context) => {
+  skipOnWindows(context, 'a symbolic link needs a privilege')
   onTestFinished(() => temporary.remove())
   fs.symlinkSync('loop', `${temporary.path}/loop`)
   monitor.addRequiredFile(`${temporary.path}/loop`)

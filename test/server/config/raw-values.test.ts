@@ -1,7 +1,7 @@
 // Tests values that no shell has processed: quotes from env files, and an unexpanded ~.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, sep } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { buildProgram } from '../../../src/cli/main.ts'
 import { loadConfig } from '../../../src/server/config/index.ts'
@@ -11,7 +11,7 @@ import { readSettings } from '../../../src/server/config/sources.ts'
 let home
 beforeEach(() => {
   home = mkdtempSync(join(tmpdir(), 'quorate-home-'))
-  vi.stubEnv('HOME', home)
+  for (const name of ['HOME', 'USERPROFILE']) vi.stubEnv(name, home)
 })
 afterEach(() => {
   vi.unstubAllEnvs()
@@ -25,6 +25,7 @@ const PATHS = SETTING_NAMES.filter((name) => settingOf(name).kind === 'path')
 describe('a path', () => {
   it.each([
     ['~/x', (folder) => `${folder}/x`],
+    [`~${sep}y`, (folder) => join(folder, 'y')],
     ['~', (folder) => folder],
     ['"/data/my x"', () => '/data/my x'],
     ["'~/x'\r", (folder) => `${folder}/x`],

@@ -41,7 +41,7 @@ describe('a child', () => {
       peerListen: { port: 7801 },
       peerAdvertise: 'n1:7801',
       advertise: 'https://n1:543',
-      auditFile: '/log/audit.s1.log',
+      auditFile: expect.stringMatching(/^\/log[\\/]audit\.s1\.log$/),
       clusterToken: id,
       initialCluster: [],
       join: ['n1:7801', 'n2:7801', 'n3:7801', 'n4:7801'],

@@ -1,0 +1,10 @@
+// Skips tests that cannot work on the current operating system.
+import type { TestContext } from 'vitest'
+
+export const IS_WINDOWS = process.platform === 'win32'
+
+export const skipOnWindows = ({ skip }: Pick<TestContext, 'skip'>, reason: string): void => skip(IS_WINDOWS, reason)
+
+/** For a limitation of Wine that Windows does not have. Wine sets this variable in every process. */
+export const skipUnderWine = ({ skip }: Pick<TestContext, 'skip'>, reason: string): void =>
+  skip(IS_WINDOWS && process.env['WINECONFIGDIR'] !== undefined, reason)
