@@ -189,7 +189,8 @@ await step('a store can be created, used and dropped', async () => {
 })
 
 await step('scheduled backups can be restored', async () => {
-  const revision = String((await client.get('tour/key')).modRevision)
+  await client.put('latest', '')
+  const revision = String((await client.get('latest')).modRevision)
   // The restore fails until the backups include this revision.
   await eventually(() => restoreAs(5, pathOf('archive'), '--revision', revision))
 })
