@@ -119,7 +119,6 @@ describe.each([
     const offer = String((await run(['recover', source])).stdout)
     expect(offer).toContain(reason)
     expect(offer).toMatch(/quorate restore .* --accept-distrusted\n/)
-    expect(String((await run(['recover', source, outdated])).stdout)).toMatch(/restore \S+outdated .*--accept-loss\n/)
     expect(await restore()).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('--accept-distrusted') })
     expect(await restore('--accept-distrusted')).toMatchObject({
       exitCode: undefined,
@@ -128,6 +127,14 @@ describe.each([
     await using node = await start(restored)
     expect((await node.client({ timeoutMs: 60_000 }).get('k9')).text()).toBe(`round ${ROUNDS}`)
   })
+})
+
+it('recover prefers a trusted state, but reports a distrusted one with later entries', async () => {
+  await setAside(FAULT)
+  expect(String((await run(['recover', source, intact])).stdout)).toMatch(/restore \S+intact .*--accept-loss\n$/)
+  expect(String((await run(['recover', source, outdated])).stdout)).toMatch(
+    /restore \S+outdated .*--accept-loss\n\nn1 has later entries[^]*restore \S+source .*--accept-distrusted\n$/,
+  )
 })
 
 it('restores a waiting member from its log alone if that is complete', async () => {

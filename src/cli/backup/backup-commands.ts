@@ -56,7 +56,7 @@ const RECOVER_HELP = `
 Use this command after a majority of the nodes is permanently lost. Copy all surviving data directories to one machine
 and pass them as arguments. They are not modified.
 
-If no directory has a trusted state, it verifies the distrusted ones in the temporary directory. It never recommends a
+It verifies distrusted states in the temporary directory, and offers them only as a last resort. It never recommends a
 state that differed from the majority's, or that an operator distrusted.
 
 Examples:

@@ -23,9 +23,8 @@ const STORE_REMEDY = 'If it has a quorum, use "quorate store move" instead. Othe
 export async function recover(io: DataIo, paths: readonly string[], options: RecoverOptions): Promise<void> {
   const { store: wanted = MAIN_STORE } = options
   try {
-    const trusted = await readAll(io, paths, wanted, false)
-    const { all, damaged } = trusted.all.length > 0 ? trusted : await readAll(io, paths, wanted, true)
-    const best = mostUpToDate(all)
+    const { all, damaged } = await readAll(io, paths, wanted)
+    const best = mostUpToDate(all.filter(({ distrusted }) => distrusted === undefined)) ?? mostUpToDate(all)
     if (best === undefined) throw new CommandFailure('DAMAGED', EXIT.notApplied, damaged.map(describe).join('; '))
     const foreign = all.find(({ clusterId }) => clusterId !== best.clusterId)
     if (foreign !== undefined)
@@ -39,18 +38,22 @@ export async function recover(io: DataIo, paths: readonly string[], options: Rec
       throw new CommandFailure('OTHER_STORE', EXIT.usage, `${best.path} belongs to the store ${store}, not ${wanted}`)
     await checkMembersUnreachable(asMachines(best.members, store), store === MAIN_STORE ? undefined : STORE_REMEDY)
     const command = restoreCommand(best, store)
-    if (options.json === true) await writeJson(io, { best: best.path, command, directories: all, damaged })
+    const latest = mostUpToDate([best, ...all])!
+    const newer = latest === best ? undefined : { path: latest.path, command: restoreCommand(latest, store) }
+    const advice =
+      recoveryAdvice(best, command, latest === best) + (newer === undefined ? '' : newerAdvice(latest, newer.command))
+    if (options.json === true) await writeJson(io, { best: best.path, command, newer, directories: all, damaged })
     else
       await write(
         io.stdout,
-        `${tableText(HEAD, all.map(rowOf))}\n${damaged.map((one) => `${describe(one)}\n`).join('')}${recoveryAdvice(best, command)}`,
+        `${tableText(HEAD, all.map(rowOf))}\n${damaged.map((one) => `${describe(one)}\n`).join('')}${advice}`,
       )
   } catch (error) {
     await reportFileError(io, error, options.json === true)
   }
 }
 
-async function readAll(io: DataIo, paths: readonly string[], store: string, isLastResort: boolean) {
+async function readAll(io: DataIo, paths: readonly string[], store: string) {
   const { log: logger } = createLogger({
     level: 'error',
     pretty: true,
@@ -62,7 +65,7 @@ async function readAll(io: DataIo, paths: readonly string[], store: string, isLa
   const damaged: Damaged[] = []
   for (const path of paths) {
     await resolveSource(path, store)
-      .then((node) => readSurvivorState(node, logger, isLastResort))
+      .then((node) => readSurvivorState(node, logger).catch(() => readSurvivorState(node, logger, true)))
       .then(
         (remains) => all.push(remains),
         (error: unknown) => damaged.push({ path, reason: damageReason(error) }),
@@ -98,10 +101,11 @@ const rowOf = ({
   keys,
   digest,
   isLogDamaged,
+  distrusted,
 }: SurvivorState): (string | number)[] => [
   printable(path),
   name,
-  `${last.index} (term ${last.term})${isLogDamaged ? ', log damaged' : ''}`,
+  `${last.index} (term ${last.term})${isLogDamaged ? ', log damaged' : ''}${distrusted === undefined ? '' : ', distrusted'}`,
   applied.index,
   revision,
   keys,
@@ -121,9 +125,13 @@ function restoreCommand({ path, name, members, distrusted }: SurvivorState, stor
   return `quorate restore ${path} ${destination} --dead ${dead} --accept-loss${distrusted === undefined ? '' : ' --accept-distrusted'}`
 }
 
-const recoveryAdvice = ({ name, path, distrusted }: SurvivorState, command: string): string =>
+const recoveryAdvice = ({ name, path, distrusted }: SurvivorState, command: string, isLatest: boolean): string =>
   (distrusted === undefined
-    ? `${name} has the latest entry. If a majority of the nodes can still be started, start them instead; no data is lost that way.\n`
+    ? `${name} has the latest ${isLatest ? 'entry' : 'trusted state'}. If a majority of the nodes can still be started, start them instead; no data is lost that way.\n`
     : `No directory has a trusted state. ${name} has the latest entry, and its state passes verification, but was distrusted: ${printable(distrusted)}\n` +
       'If another member still has its state, start all nodes instead.\n') +
   `Otherwise restore from ${printable(path)}. Writes that were stored only on the lost nodes cannot be recovered:\n\n  ${printable(command)}\n`
+
+const newerAdvice = ({ name, distrusted }: SurvivorState, command: string): string =>
+  `\n${name} has later entries, which that command would lose. Its state passes verification, but was distrusted: ${printable(distrusted!)}\n` +
+  `To restore it instead:\n\n  ${printable(command)}\n`
