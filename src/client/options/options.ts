@@ -176,8 +176,8 @@ export interface DeleteRangeOptions extends NotedOptions, RangeOptions {
  */
 export interface WriteConditions {
   /**
-   * Writes only if the key is still as `get` returned it. Unlike in other options, `undefined` counts: it means that
-   * the key must still be missing.
+   * Writes only if the key is still as `get` returned it. Passing `undefined` is not the same as omitting the option:
+   * it requires that the key is still missing.
    */
   readonly ifUnchanged?: Entry | undefined
   /** Writes only if the key's `revision` equals this value. 0 means that the key must not exist. */
