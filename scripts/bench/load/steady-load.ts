@@ -130,6 +130,8 @@ export class SteadyLoad {
   }
 
   #settle(connection: HttpConnection, status: number, sample: string): void {
+    // A node sends 408 before it closes a connection that has never carried a request.
+    if (status === 408 && !this.#inFlight.has(connection)) return
     const { dueMs, sentMs } = this.#inFlight.get(connection)!
     this.#inFlight.delete(connection)
     if (status >= 300) return this.#fail(`${status} ${sample}`)
