@@ -4,7 +4,7 @@ import { ClassicLevel } from 'classic-level'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
-import { keepLogs } from '../../../src/storage/state-db/disk/leveldb-logs.ts'
+import { keepLogs, releaseLogs } from '../../../src/storage/state-db/disk/leveldb-logs.ts'
 import { peekState } from '../../../src/storage/state-db/index.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { latestOf, levelFixture, textOf, Writer } from './support.ts'
@@ -108,6 +108,19 @@ describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
     await expectIntact({}, 'newer')
   })
 
+  test.each([1, 2])('ignores a kept log after %i starts of a release that does not know it', async (starts) => {
+    await keepLogs(where())
+    const kept = fileIn(where(), /kept$/)
+    const bytes = fs.readFileSync(kept)
+    await write('newer')
+    if (starts === 2) await openPlainly(where())
+    const before = contentOf(where())
+    fs.writeFileSync(kept, bytes)
+    fs.rmSync(`${where()}/LOG`)
+    await releaseLogs(where())
+    expect(contentOf(where())).toEqual(before)
+  })
+
   test('does not replay an obsolete log after a failed read', async () => {
     const obsolete = fileIn(where(), /\.log$/)
     const bytes = fs.readFileSync(obsolete)
@@ -161,6 +174,18 @@ describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
 
   test('is not opened if a damaged length hides the rest of its manifest', async () => {
     await tear((record) => Buffer.concat([Buffer.from(record).fill(0x40, 5, 6), record]))
+    await expectRejected('STATE_CORRUPTION')
+  })
+
+  test('is not opened if its manifest has lost whole records', async () => {
+    const earlier = fs.readFileSync(fileIn(where(), /^MANIFEST/))
+    await openPlainly(where())
+    fs.writeFileSync(fileIn(where(), /^MANIFEST/), earlier)
+    await expectRejected('STATE_CORRUPTION')
+  })
+
+  test('is corrupt without CURRENT', async () => {
+    fs.rmSync(`${where()}/CURRENT`)
     await expectRejected('STATE_CORRUPTION')
   })
 

@@ -7,34 +7,33 @@ import { promises as fs } from 'node:fs'
 import { levelDbWritesReport, linkOrCopy, syncFile } from '../../../platform/files.ts'
 import { readWholeFile } from '../../file-system.ts'
 import { nodeFileSystem } from '../../node-file-system.ts'
+import { StateCorruptionError } from '../format/errors.ts'
 import { fileName } from './leveldb-manifest.ts'
 import { readIntactVersion } from './torn-manifest.ts'
-
-const KEPT = '.kept'
 
 /**
  * Call before opening. It first completes what an interrupted opening has left. Throws if the manifest is corrupt,
  * because LevelDB takes some damage for its end, and would delete all later tables.
  */
 export async function keepLogs(where: string): Promise<void> {
-  if ((await nodeFileSystem.stat(`${where}/CURRENT`)) === undefined) return
+  if ((await nodeFileSystem.stat(`${where}/CURRENT`)) === undefined)
+    throw new StateCorruptionError(where, 'CURRENT is missing')
   await releaseLogs(where)
-  const { logNumber } = await readIntactVersion(where)
+  const { logNumber, nextFile } = await readIntactVersion(where)
   if (!levelDbWritesReport(where)) return
   // An older log is obsolete. Replaying it would override later writes.
   for (const name of await fs.readdir(where))
     if (name.endsWith('.log') && parseInt(name) >= logNumber)
-      await linkOrCopy(`${where}/${name}`, `${where}/${name}${KEPT}`)
+      await linkOrCopy(`${where}/${name}`, `${where}/${name}.${nextFile}.kept`)
 }
 
 /** Call after opening. Returns the reason if LevelDB may have skipped a log. The database must then not be used. */
 export async function releaseLogs(where: string): Promise<string | undefined> {
   const names = await fs.readdir(where)
-  const kept = names.filter((name) => name.endsWith(`.log${KEPT}`)).sort((a, b) => parseInt(a) - parseInt(b))
+  const kept = names.filter((name) => name.endsWith('.kept')).sort((a, b) => parseInt(a) - parseInt(b))
   if (kept.length === 0) return undefined
   const failure = await findReplayFailure(where)
-  // Unless LevelDB has switched to a new manifest, it will replay the original logs.
-  const mustRestore = failure !== undefined && (await readIntactVersion(where)).logNumber > parseInt(kept[0]!)
+  const mustRestore = failure !== undefined && (await isJustOpened(where, kept[0]!))
   let lastNumber = names.reduce((last, name) => Math.max(last, parseInt(name) || 0), 0)
   for (const name of kept) {
     const path = `${where}/${name}`
@@ -45,6 +44,16 @@ export async function releaseLogs(where: string): Promise<string | undefined> {
     await nodeFileSystem.syncDirectory(where)
   }
   return failure
+}
+
+/**
+ * Whether the opening that kept this log has switched to its manifest, and nothing was written since. Before that,
+ * LevelDB still has the original logs. Afterwards, as after a run of an earlier release, they are outdated.
+ */
+async function isJustOpened(where: string, kept: string): Promise<boolean> {
+  const { manifest, logNumber } = await readIntactVersion(where)
+  const log = await nodeFileSystem.stat(`${where}/${fileName(logNumber, 'log')}`)
+  return kept.endsWith(`.${Number(manifest.split('-')[1])}.kept`) && (log?.sizeBytes ?? 0) === 0
 }
 
 /** Every opening starts a new LOG, and ends by deleting the previous manifest, which has file type 3. */

@@ -12,11 +12,14 @@ export interface ManifestVersion {
   readonly tables: ReadonlyMap<string, number>
   /** The oldest log that the tables do not include. */
   readonly logNumber: number
+  /** The next opening gives this number to its manifest. */
+  readonly nextFile: number
 }
 
 interface ManifestFiles {
   readonly tables: Map<string, number>
   logNumber: number
+  nextFile: number
 }
 
 /** The file name of the manifest in use. */
@@ -29,7 +32,7 @@ export async function readVersion(where: string): Promise<ManifestVersion> {
 }
 
 export function versionOf(manifest: string, edits: Buffer): ManifestVersion {
-  const files: ManifestFiles = { tables: new Map(), logNumber: 0 }
+  const files: ManifestFiles = { tables: new Map(), logNumber: 0, nextFile: 0 }
   applyEdits(edits, 0, files)
   return { manifest, edits, ...files }
 }
@@ -37,7 +40,7 @@ export function versionOf(manifest: string, edits: Buffer): ManifestVersion {
 /** Follows the manifest of an open database. It grows with every compaction, so each part is read only once. */
 export class ManifestReader {
   readonly #path: string
-  readonly #files: ManifestFiles = { tables: new Map(), logNumber: 0 }
+  readonly #files: ManifestFiles = { tables: new Map(), logNumber: 0, nextFile: 0 }
   /** The end of the last complete record that was read. */
   #offset = 0
 
@@ -126,8 +129,9 @@ function readChange(reader: ByteReader, files: ManifestFiles): void {
       return skip()
     case TAG.log:
       return void (files.logNumber = reader.varint())
-    case TAG.lastLog:
     case TAG.nextFile:
+      return void (files.nextFile = reader.varint())
+    case TAG.lastLog:
     case TAG.lastSequence:
       return void reader.varint()
     case TAG.mergedUpTo:

@@ -31,10 +31,17 @@ export async function readIntactVersion(where: string): Promise<ManifestVersion 
   let end = 0
   for (const [, recordEnd] of logRecords(bytes, 0, (at) => isIntact(bytes, at))) end = recordEnd
   const version = { ...versionOf(manifest, bytes.subarray(0, end)), isTorn: end < bytes.length }
-  if (!version.isTorn) return version
+  if (!version.isTorn && !hasLostFlush(version, names)) return version
   const hasFiles = [fileName(version.logNumber, 'log'), ...version.tables.keys()].every((name) => names.has(name))
   if (hasFiles && !hasRecordFrom(bytes, end + HEADER_BYTES)) return version
   throw new StateCorruptionError(where, `${manifest} is corrupt after byte ${end}`)
+}
+
+/** Whether the files are ahead of the manifest: its log is gone, and both a later log and an unknown table exist. */
+function hasLostFlush({ logNumber, tables }: ManifestVersion, names: ReadonlySet<string>): boolean {
+  if (names.has(fileName(logNumber, 'log'))) return false
+  const later = [...names].filter((name) => parseInt(name) > logNumber && !tables.has(name))
+  return ['.log', '.ldb'].every((type) => later.some((name) => name.endsWith(type)))
 }
 
 /** A record is written only after the previous one is durable. Lengths may be damaged, so every byte is tried. */
