@@ -10,7 +10,8 @@ import { DataDirectoryError } from '../storage/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
 import { isFileFault, SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
-import { PointerFile } from '../storage/state-db/disk/pointer-file.ts'
+import { PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
+import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
 import { verifyState } from '../storage/state-db/verify.ts'
 import { hasEntry } from '../storage/wal/open-raft-log.ts'
 
@@ -19,9 +20,16 @@ interface DistrustedState {
   readonly reason: string
 }
 
+/** A corrupt pointer file says no more than a missing one. */
+export const readIntactPointer = (group: string): Promise<StatePointer | undefined> =>
+  new PointerFile(nodeFileSystem, group).read().catch((error: unknown) => {
+    if (error instanceof StateCorruptionError) return undefined
+    throw error
+  })
+
 /** Includes states that the node could not open, and would distrust if it had a peer. */
 export async function findDistrusted(group: string): Promise<DistrustedState[]> {
-  const { state, isWaiting, distrusted } = (await new PointerFile(nodeFileSystem, group).read()) ?? {}
+  const { state, isWaiting, distrusted } = (await readIntactPointer(group)) ?? {}
   const names = existsSync(`${group}/state`) ? await fs.readdir(`${group}/state`) : []
   const all = (reason: string): DistrustedState[] => names.map((name) => ({ path: `${group}/state/${name}`, reason }))
   if (state === undefined) return withOwnReasons(all(`${group}/pointer is missing, but a state exists`))
@@ -85,7 +93,9 @@ async function verifyCopy(path: string, group: string): Promise<KvMeta> {
 /** LevelDB's file CURRENT holds only the name of the manifest. Partitions with a suffix are not in use. */
 async function manifestsWithoutCurrent(state: string): Promise<string[]> {
   const names = (await fs.readdir(state, { recursive: true })).filter((name) => /^[^.]*MANIFEST-\d+$/.test(name))
-  return names.map((name) => join(state, name)).filter((path) => !existsSync(join(dirname(path), 'CURRENT')))
+  return names
+    .map((name) => join(state, name))
+    .filter((path) => (statSync(join(dirname(path), 'CURRENT'), { throwIfNoEntry: false })?.size ?? 0) === 0)
 }
 
 /** A state that has lost its last batches passes every other check. Only the log can place it and complete it. */

@@ -1,7 +1,7 @@
 // Creates a new cluster from the data directory of a stopped node. The source directory is never modified: its state
 // and log are copied first, because opening them writes to them.
 import { randomBytes } from 'node:crypto'
-import { constants, promises as fs } from 'node:fs'
+import { constants, existsSync, promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import type { LostCluster, MemberInfo, RaftStorage } from '../node/ports.ts'
 import type { DirectoryIdentity } from '../storage/identity-file.ts'
@@ -12,7 +12,7 @@ import { readSmallFile } from '../storage/small-file.ts'
 import { isFileFault } from '../storage/state-db/disk/distrust.ts'
 import { PointerFile } from '../storage/state-db/disk/pointer-file.ts'
 import { openRaftLog } from '../storage/wal/open-raft-log.ts'
-import { checkAgainstLog, copyDistrusted, findDistrusted } from './distrusted-state.ts'
+import { checkAgainstLog, copyDistrusted, findDistrusted, readIntactPointer } from './distrusted-state.ts'
 import { Replay } from './replay.ts'
 import { type RestoreResult, type RestoreDestination, StagingDirectory } from './staging-directory.ts'
 
@@ -120,9 +120,9 @@ async function copyState(from: string, to: string): Promise<void> {
  * untrusted.
  */
 export async function usableState(group: string): Promise<number> {
-  const pointer = await new PointerFile(nodeFileSystem, group).read()
+  const pointer = await readIntactPointer(group)
   const exists = pointer !== undefined && (await isDirectory(`${group}/state/${pointer.state}`))
-  if (!exists) throw new DataDirectoryError('INCOMPLETE', `${group} has no state`)
+  if (!exists) throw new DataDirectoryError('INCOMPLETE', `${group} has no state, or no intact pointer file`)
   const { state, isWaiting } = pointer
   const isEmpty = isWaiting === true && pointer.distrusted?.state !== state
   const [distrusted] = isEmpty ? [] : await findDistrusted(group)
@@ -143,15 +143,17 @@ const isDirectory = (path: string): Promise<boolean> =>
 const copy = (from: string, to: string): Promise<void> =>
   fs.cp(from, to, { recursive: true, mode: constants.COPYFILE_FICLONE })
 
-/** Opens a copy of the log. Returns undefined if the log is corrupt, but the state has something to restore. */
+/** Opens a copy of the log. Returns undefined if the log is missing or corrupt, but the state is not empty. */
 export async function openCopiedLog(
   { logger }: Pick<RestoreDestination, 'logger'>,
   from: string,
   scratch: string,
   applied: number,
 ): Promise<RaftStorage | undefined> {
+  if (applied > 0 && !existsSync(`${from}/log`)) return undefined
   await copy(`${from}/log`, `${scratch}/log`)
-  await copy(`${from}/vote`, `${scratch}/vote`)
+  // The log has a second copy of the vote.
+  if (existsSync(`${from}/vote`)) await copy(`${from}/vote`, `${scratch}/vote`)
   return await openRaftLog({
     fileSystem: nodeFileSystem,
     directory: `${scratch}/log`,

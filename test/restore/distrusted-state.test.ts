@@ -113,6 +113,8 @@ describe.each([
   ],
   ['has lost its pointer file', () => lose('pointer'), 'pointer is missing'],
   ['has lost its pointer file on a single node', async () => remove(join(group, 'pointer')), 'pointer is missing'],
+  ['has an empty pointer file', async () => fs.truncateSync(join(group, 'pointer')), 'pointer'],
+  ['has an empty CURRENT', async () => fs.truncateSync(join(group, 'state/1/CURRENT')), 'CURRENT'],
 ])('a state that %s', (_, prepare, reason) => {
   it('is offered as a last resort, and restored only with the flag', async () => {
     await prepare()
@@ -127,6 +129,15 @@ describe.each([
     await using node = await start(restored)
     expect((await node.client({ timeoutMs: 60_000 }).get('k9')).text()).toBe(`round ${ROUNDS}`)
   })
+})
+
+it.each(['vote', 'log'])('a directory without its %s can be restored', async (name) => {
+  remove(join(group, name))
+  const offer = String((await run(['recover', source])).stdout)
+  expect([offer.includes('quorate restore'), offer.includes('log damaged')]).toEqual([true, name === 'log'])
+  expect((await restore()).exitCode).toBeUndefined()
+  await using node = await start(restored)
+  expect((await node.client({ timeoutMs: 60_000 }).get('k9')).text()).toBe(`round ${ROUNDS}`)
 })
 
 it('recover prefers a trusted state, but reports a distrusted one with later entries', async () => {

@@ -25,7 +25,12 @@ export async function recover(io: DataIo, paths: readonly string[], options: Rec
   try {
     const { all, damaged } = await readAll(io, paths, wanted)
     const best = mostUpToDate(all.filter(({ distrusted }) => distrusted === undefined)) ?? mostUpToDate(all)
-    if (best === undefined) throw new CommandFailure('DAMAGED', EXIT.notApplied, damaged.map(describe).join('; '))
+    if (best === undefined)
+      throw new CommandFailure(
+        'DAMAGED',
+        EXIT.notApplied,
+        `${damaged.map(describe).join('; ')}; without a usable directory, restore a backup`,
+      )
     const foreign = all.find(({ clusterId }) => clusterId !== best.clusterId)
     if (foreign !== undefined)
       throw new CommandFailure(
