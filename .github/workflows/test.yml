@@ -1,4 +1,4 @@
-# Runs the quick tests on every supported Node.js version, all tests on one of them, and the Compose trial.
+# Runs the quick tests on every supported Node.js version and system, all tests on one of them, and the Compose trial.
 name: Test
 on:
   push:
@@ -24,6 +24,24 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm ci
+      - run: npm test
+
+  systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: '24'
+          cache: npm
+      - run: npm ci
+      - run: npm run pack:all
+      - run: node scripts/ci/tour.mjs
       - run: npm test
 
   all:

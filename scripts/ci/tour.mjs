@@ -190,7 +190,7 @@ await step('a store can be created, used and dropped', async () => {
 
 await step('scheduled backups can be restored', async () => {
   await client.put('latest', '')
-  const revision = String((await client.get('latest')).modRevision)
+  const revision = String((await client.get('latest')).revision)
   // The restore fails until the backups include this revision.
   await eventually(() => restoreAs(5, pathOf('archive'), '--revision', revision))
 })
