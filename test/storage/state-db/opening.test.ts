@@ -55,14 +55,14 @@ async function openPlainly(directory) {
   await database.close()
 }
 
+/** Makes LevelDB fail to read or to open the log. It then deletes the link, as it would delete the file. */
+function makeUnreadable(log, target) {
+  fs.rmSync(log)
+  fs.symlinkSync(target, log)
+}
+
 describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
   const where = () => `${fixture.directory}/state/${stateNumbers()[0]}/${part}`
-
-  /** Makes LevelDB fail to read or to open the log. It then deletes the link, as it would delete the file. */
-  function makeUnreadable(log, target) {
-    fs.rmSync(log)
-    fs.symlinkSync(target, log)
-  }
 
   test.each([
     ['read', '.'],

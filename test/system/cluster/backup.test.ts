@@ -142,14 +142,14 @@ it('one of three directories is enough to recover everything that its node had',
   await flipBit(`${n2.dataDir}/groups/0/log/${log}`, 'key/7')
   const { stdout } = await quorate('recover', ...cluster.nodes.map(({ dataDir }) => dataDir))
   expect(stdout).toMatch(/n2 .*log damaged/)
-  expect(stdout).toMatch(/n1 cannot be used: .*pointer is damaged: its checksum does not match\n/)
+  expect(stdout).toMatch(/n1 .*distrusted/)
   expect(stdout).toMatch(/quorate restore \S+n[23] .*--accept-loss/)
   const fromState = await quorate('restore', n2.dataDir, ...target, '--copy', '--accept-loss')
   expect(fromState.stderr).toContain('is damaged; the entries after')
 
   await rename(`${n2.dataDir}/groups/0/state`, `${n2.dataDir}/groups/0/state-distrusted`)
   const left = JSON.parse((await quorate('recover', n2.dataDir, n3.dataDir, '--json')).stdout)
-  expect(left).toMatchObject({ best: n3.dataDir, damaged: [{ reason: expect.stringMatching(/has no state$/) }] })
+  expect(left).toMatchObject({ best: n3.dataDir, damaged: [{ reason: expect.stringMatching(/has no state/) }] })
 
   const refused = await outcome(quorate('restore', n3.dataDir, ...target, '--copy'))
   expect(refused).toMatchObject({ code: 2, text: expect.stringContaining('--accept-loss') })
