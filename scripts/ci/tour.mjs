@@ -169,6 +169,8 @@ await step('lock stops all processes of its command if the lock is lost', async 
 
 await step('lock stops all processes of its command if it is killed', async () => {
   const holder = await holdLock('killed')
+  // This would wait for the lock, if it were not rejected first.
+  if (process.platform === 'win32') await assert.rejects(quorate('lock', 'killed', 'job.cmd'), /needs a shell/)
   await holder.kill()
 })
 

@@ -24,8 +24,10 @@ export interface StartedCommand {
 
 export const startCommand = IS_WINDOWS ? startInJob : startWithWatchdog
 
+export const needsShell = (file: string): boolean => IS_WINDOWS && /\.(?:bat|cmd)$/i.test(file)
+
 /** Completes the message for a command that could not be started. */
-export const START_HINT = IS_WINDOWS ? '. To run a batch file such as npm, put "cmd /c" before it' : ''
+export const START_HINT = IS_WINDOWS ? '. To run a batch file such as npm, put "cmd /c call" before it' : ''
 
 function startWithWatchdog(file: string, args: readonly string[], options: StartOptions): StartedCommand {
   const { env, isOnTerminal, graceSeconds } = options

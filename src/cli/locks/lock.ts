@@ -4,7 +4,7 @@ import { ClientError, type CallOptions, type Leader } from '../../client/index.t
 import { formatStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { ElectCommandOptions, LockCommandOptions } from '../shared/data-options.ts'
-import { runLockedCommand } from './locked-command.ts'
+import { checkRunnable, runLockedCommand } from './locked-command.ts'
 import { anyAborted } from '../data/lease.ts'
 import {
   bytesJson,
@@ -44,6 +44,7 @@ export const lock = (io: DataIo, name: string, words: readonly string[], options
     io,
     options,
     async (context) => {
+      checkRunnable(words)
       const { ttl: ttlMs, wait: waitMs, owner } = options
       const { signal, onProblem } = context
       const held = await awaitAcquisition(
@@ -72,6 +73,7 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
     io,
     options,
     async (context) => {
+      checkRunnable(words)
       const { ttl: ttlMs, wait: waitMs, owner, value = '' } = options
       const { signal, onProblem } = context
       const campaign = context.client.election(name).campaign(value, { ttlMs, waitMs, owner, signal, onProblem })

@@ -4,7 +4,7 @@ import type { ChildProcess } from 'node:child_process'
 import { isatty } from 'node:tty'
 import { messageOf } from '../../lib/errors.ts'
 import { hasTerminal } from '../../platform/command-processes.ts'
-import { START_HINT, startCommand, type StartedCommand } from '../../platform/start-command.ts'
+import { needsShell, START_HINT, startCommand, type StartedCommand } from '../../platform/start-command.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal } from '../shared/output.ts'
 import { SAME_SIGNAL_MS, STOP_SIGNALS, type StopSignal } from '../shared/signals.ts'
@@ -94,6 +94,11 @@ const start = ({ io, words: [file, ...args], env, ttlMs }: LockedCommand, isOnTe
     graceSeconds: Math.floor(Math.min(GRACE.lostMsMax, ttlMs / 3) / 1_000),
     warn: (message) => void write(io.stderr, `warning: ${message}\n`),
   })
+
+/** Call it before waiting for the lock. */
+export function checkRunnable([file = '']: readonly string[]): void {
+  if (needsShell(file)) throw cannotRun(file, 'it needs a shell')
+}
 
 const cannotRun = (file: string, error: unknown): CommandFailure =>
   new CommandFailure('COMMAND', EXIT.usage, `${file} cannot be run: ${messageOf(error)}${START_HINT}`)
