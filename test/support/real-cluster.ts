@@ -10,6 +10,7 @@ import { request } from 'undici'
 import { assert } from '../../src/lib/assert.ts'
 import type { NodeStatus } from '../../src/api/json/status.ts'
 import { childEnvironment } from '../../src/cli/dev/dev-plan.ts'
+import { IS_WINDOWS } from './systems.ts'
 import { WAIT_MS } from './deadline.ts'
 import { openPorts } from './leak-check.ts'
 import { type Running, startLocally } from './local-node.ts'
@@ -135,7 +136,10 @@ function startProcess(
     get isRunning() {
       return child.exitCode === null && child.signalCode === null
     },
-    signal: (signal) => void child.kill(signal),
+    signal(signal) {
+      // Windows cannot suspend a process, and rejects the signal that resumes one.
+      if (!IS_WINDOWS || signal !== 'SIGCONT') child.kill(signal)
+    },
   }
 }
 
