@@ -62,6 +62,18 @@ test('after a brief pause of the only node, a lock that was requested twice is g
   expect(await client.lockInfo('lock')).toMatchObject({ holder: { token: (await locking).token }, queue: [] })
 })
 
+test('after a brief pause of the only node, a rejected membership change has a known outcome', async () => {
+  await using cluster = await testCluster({ nodes: 1, realTime: false, seed: 1 })
+  const client = cluster.client()
+  await client.cluster()
+  await cluster.freeze('n1')
+  const failure = client.promoteMembers(['none']).catch((error) => error)
+  await cluster.advance(600)
+  await cluster.heal()
+  await cluster.advance(100)
+  expect(await failure).toMatchObject({ code: 'MEMBER_NOT_FOUND', outcome: 'not-applied', attempts: 1 })
+})
+
 async function warm(options = {}) {
   const world = scriptedWorld(options)
   await world.warmUp()

@@ -258,6 +258,7 @@ export class Call<T> implements SlotHolder {
   }
 
   #planEarlyHedge(first: Attempt): void {
+    if (this.#request.skipsEarlyHedge === true) return
     const waitMs = this.#context.timing.earlyHedgeMs(this.#request.kind, this.#hedgeMs)
     if (waitMs === undefined || !this.#isRunning) return
     this.#earlyTimer = whenSilent(this.#context, first, this.#request, waitMs, () => {

@@ -48,6 +48,8 @@ export interface ClientRequest<T> {
   readonly isApart?: boolean | undefined
   /** A healthy node responds in its usual time, because the request does little work and waits for no event. */
   readonly isPrompt?: boolean | undefined
+  /** A rejection cancels a hedge that is in progress, which makes the outcome of a write unknown. */
+  readonly skipsEarlyHedge?: boolean
   /** Throws a ResponseError if the response is an error or is malformed. */
   readonly parse: (response: TransportResponse, attempt: number) => T
   /** Called after each failed attempt. */
@@ -139,17 +141,19 @@ const METHOD_NAMES: Readonly<Record<MemberRequest['action'], string>> = {
   cancel: 'cancelMemberChange',
 }
 
-/** Membership changes are idempotent, so they can be retried. */
+/** Membership changes are idempotent, so they can be retried. They are not urgent enough for an early hedge. */
 export function memberChangeRequest(change: MemberRequest): ClientRequest<MembersAnswer> {
   const { action } = change
   const names = change.names.join(',')
   const body = change.action === 'replace' ? { by: change.by } : {}
   const paths: Partial<Record<typeof action, string>> = { remove: '/v1/members', cancel: '/v1/cluster/change' }
-  return jsonRequest(METHOD_NAMES[action], paths[action] ?? `/v1/members/${names}/${action}`, body, parseMembers, {
+  const path = paths[action] ?? `/v1/members/${names}/${action}`
+  const request = jsonRequest(METHOD_NAMES[action], path, body, parseMembers, {
     kind: 'repeatable',
     method: paths[action] === undefined ? 'POST' : 'DELETE',
     query: action === 'remove' ? [`names=${names}`] : [],
   })
+  return { ...request, skipsEarlyHedge: true }
 }
 
 export const WITHOUT_TIMEOUT = { takesTimeout: false } as const
