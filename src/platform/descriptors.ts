@@ -1,11 +1,19 @@
 // Inspects and reopens the file descriptors of this process.
-import { constants, fstatSync, openSync, readlinkSync, readSync, type BigIntStats } from 'node:fs'
+import { constants, fstatSync, openSync, readlinkSync, readSync, statSync, type BigIntStats } from 'node:fs'
 
 /**
  * Use it for every descriptor that may be a pipe or a socket. Without `bigint`, Node.js 20 and 22.12 leave the result
  * in a buffer that the module loader also reads, and the next import then fails to follow symbolic links.
  */
 export const statDescriptor = (fd: number): BigIntStats => fstatSync(fd, { bigint: true })
+
+/** Also true for a standard stream that was closed at startup, because Node.js reopens it as /dev/null. */
+export function isNullDevice(fd: number): boolean {
+  const found = statDescriptor(fd)
+  return (
+    found.isCharacterDevice() && found.rdev === statSync('/dev/null', { bigint: true, throwIfNoEntry: false })?.rdev
+  )
+}
 
 /** Returns undefined if the system does not expose the path. */
 export function pathOfDescriptor(fd: number): string | undefined {

@@ -24,13 +24,16 @@ export function makeDirectories(path: string, mode: number): readonly string[] {
 /** Like `makeDirectories`, but the new directories also survive a power failure. */
 export async function makeDurableDirectories(path: string, mode: number): Promise<readonly string[]> {
   const created = makeDirectories(path, mode)
-  for (const directory of created) {
-    await nodeFileSystem.syncDirectory(dirname(directory)).catch((error: NodeJS.ErrnoException) => {
-      // A parent may be writable without being readable, and then cannot be opened for a sync.
-      if (error.code !== 'EACCES') throw error
-    })
-  }
+  for (const directory of created) await syncParent(directory)
   return created
+}
+
+/** Makes the name of a new file or directory durable. */
+export async function syncParent(path: string): Promise<void> {
+  await nodeFileSystem.syncDirectory(dirname(path)).catch((error: NodeJS.ErrnoException) => {
+    // A parent may be writable without being readable, and then cannot be opened for a sync.
+    if (error.code !== 'EACCES') throw error
+  })
 }
 
 /** Tolerates another process creating the directory concurrently. */

@@ -132,6 +132,13 @@ describe('a new token', () => {
     expect(await auth(['init'])).toMatchObject({ exitCode: 0 })
   })
 
+  it.runIf(existsSync('/dev/null'))('is discarded with a warning if stdout is /dev/null', async () => {
+    const fd = openSync('/dev/null', 'w')
+    const stdout = { ...outputThat((chunk) => writeFileSync(fd, chunk)), fd }
+    const { exitCode, stderr } = await auth(['init'], { stdout }).finally(() => closeSync(fd))
+    expect([exitCode, stderr.includes('was discarded'), stderr.includes('qt_')]).toEqual([0, true, false])
+  })
+
   it.each(['EPIPE', 'ENOSPC'])('is printed on stderr if stdout fails with %s', async (code) => {
     const stdout = outputThat((chunk) => (chunk === '' ? null : Object.assign(new Error(code), { code })))
     const admin = ['--token-file', pathOf('token')]

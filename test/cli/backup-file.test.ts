@@ -1,9 +1,11 @@
 // Tests that `quorate backup FILE` keeps an existing file until the new one is complete.
-import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { writeBackup } from '../../src/backup/format/frames.ts'
 import { preambleOf } from '../../src/backup/format/preamble.ts'
+import { replaceFile } from '../../src/cli/shared/files.ts'
 import { temporaryDirectory } from '../backup/schedule/test-source.ts'
 import { ScriptedCluster } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
@@ -41,7 +43,34 @@ it('leaves only the existing file if the response is truncated', async () => {
 })
 
 it.runIf(existsSync('/dev/full'))('leaves only the existing file if the disk is full', async () => {
-  const full = await backupOf(await bytesOfBackup(), (file) => symlinkSync('/dev/full', `${file}.partial`))
+  const device = await open('/dev/full', 'w')
+  onTestFinished(() => device.close())
+  // The temporary file has a random name, so its writes are redirected.
+  const writeToDevice = device.writeFile.bind(device)
+  const spy = vi.spyOn(Object.getPrototypeOf(device) as typeof device, 'writeFile').mockImplementation(writeToDevice)
+  const full = await backupOf(await bytesOfBackup()).finally(() => spy.mockRestore())
   expect(full).toMatchObject({ exitCode: 1, names: ['today.backup'], stderr: expect.stringContaining('ENOSPC') })
   expect(full.content.toString()).toBe('earlier')
+})
+
+it('keeps overlapping writers apart', async () => {
+  const file = join(temporaryDirectory(), 'file')
+  await replaceFile(file, {}, async (append) => {
+    await append('slow ')
+    await replaceFile(file, {}, (appendOther) => appendOther('fast'))
+    await append('writer')
+    expect(readFileSync(file, 'utf8')).toBe('fast')
+  })
+  expect(readFileSync(file, 'utf8')).toBe('slow writer')
+})
+
+it('removes old temporary files of the same target only', async () => {
+  const others = ['other.0123abcd.partial', 'today.backup', 'today.backup.mine.partial']
+  const { names } = await backupOf(await bytesOfBackup(), (file) => {
+    for (const name of [...others, 'today.backup.0123abcd.partial']) {
+      writeFileSync(join(file, '..', name), '')
+      utimesSync(join(file, '..', name), 0, 0)
+    }
+  })
+  expect(names.sort()).toEqual(others)
 })

@@ -138,7 +138,8 @@ async function codesOf(words, flags) {
 
 describe.concurrent('with a running node', () => {
   it.each(CALLS)('%j', async (words, exitCode) => {
-    const flags = LOCAL.test(`${words.join(' ')} `) ? [] : ['--endpoints', endpoint]
+    // On a busy machine, the default timeout causes a hedge, after which a rejected write has an unknown outcome.
+    const flags = LOCAL.test(`${words.join(' ')} `) ? [] : ['--endpoints', endpoint, '--timeout', '30s']
     expect(await codesOf(words, flags)).toEqual([exitCode, exitCode])
   })
 })
@@ -165,6 +166,13 @@ describe.each([
 })
 
 describe.concurrent('without a reachable node', () => {
+  it.each(['lock', 'elect'])('%s retries beyond --timeout, until --wait has passed', async (name) => {
+    const startMs = performance.now()
+    const { exitCode } = await run([name, 'l', '--endpoints', nobody, '--timeout', '100ms', '--wait', '2s'])
+    expect(exitCode).toBe(5)
+    expect(performance.now() - startMs).toBeGreaterThan(900)
+  })
+
   it.each(REMOTE_CALLS)('%j', async (words) => {
     expect(await codesOf(words, ['--endpoints', nobody])).toEqual([5, 5])
   })

@@ -1,12 +1,14 @@
 // Tests the arguments that name files with symbolic links, pipes, devices, `-`, and the encodings of Windows.
 import { execFileSync, spawn } from 'node:child_process'
-import { existsSync, lstatSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, lstatSync, openSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { connectionConfigOf } from '../../src/cli/from-etcd/connection-config.ts'
 import { readAdminToken } from '../../src/server/config/admin-token.ts'
 import { CertificateAuthority } from '../../src/server/tls/issue.ts'
+import { FileSystemError } from '../../src/storage/errors.ts'
+import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
 import { temporaryDirectory } from '../backup/schedule/test-source.ts'
 import { startTlsNode, TOKEN } from '../support/tls-node.ts'
 import { run } from './data-harness.ts'
@@ -71,6 +73,25 @@ it('a warning about a certificate does not precede the error under --json', asyn
   expect(JSON.parse(json.output())).toEqual({ error: expect.objectContaining({ code: 'KEY_NOT_FOUND' }) })
 })
 
+// The errors are injected, because permissions do not restrict root.
+it.each([
+  ['EACCES', 0],
+  ['EIO', 1],
+])('if syncing the directory fails with %s, the exit code is %i', async (code, exitCode) => {
+  const { cli } = await start()
+  const drop = temporaryDirectory()
+  const sync = nodeFileSystem.syncDirectory.bind(nodeFileSystem)
+  const spy = vi.spyOn(nodeFileSystem, 'syncDirectory')
+  spy.mockImplementation((path) =>
+    path === drop ? Promise.reject(new FileSystemError(code, 'open', path)) : sync(path),
+  )
+  onTestFinished(() => spy.mockRestore())
+  for (const words of [['backup'], ['export', '--output']]) {
+    const result = await cli([...words, join(drop, 'file'), '--json'])
+    expect(result.exitCode, result.stderr).toBe(exitCode)
+  }
+})
+
 const needsRegularFile = (exitCode) => ({ exitCode, stderr: expect.stringContaining('regular file') })
 
 // Windows has neither these devices nor mkfifo.
@@ -127,6 +148,14 @@ describe.skipIf(!existsSync('/dev/zero'))('links, pipes and devices', () => {
     },
   )
 
+  it.runIf(existsSync('/proc/self/fd'))('a backup to a descriptor reports its size', async () => {
+    const path = newPath()
+    const fd = openSync(path, 'w')
+    onTestFinished(() => closeSync(fd))
+    const { stdout } = await (await start()).cli(['backup', `/dev/fd/${fd}`, '--json'])
+    expect(JSON.parse(stdout).bytes).toBe(statSync(path).size)
+  })
+
   it('a support bundle is the only output on stdout', async () => {
     const { stdout } = await (await start()).cli(['support', 'bundle', '-'])
     expect(gunzipSync(stdout).toString()).toContain('"kind":"findings"')
@@ -141,6 +170,7 @@ describe.skipIf(!existsSync('/dev/zero'))('links, pipes and devices', () => {
       expect(await run(['restore', path, '--data-dir', newPath(), '--name', 'n1'])).toMatchObject(needsRegularFile(2))
       expect(await cli(['mapreduce', 'job.mjs', path, '--output', newPath()])).toMatchObject(needsRegularFile(2))
     }
+    expect((await run(['backup', 'verify', '--quick', '-'])).stderr).toContain('pass /dev/stdin')
     for (const args of [[linkTo(fileWith(backup))], [pipeWith(backup), '--quick']])
       expect(String((await run(['backup', 'verify', ...args])).stdout)).toContain('is intact')
   })

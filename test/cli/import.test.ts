@@ -347,6 +347,10 @@ describe('an export from', () => {
     [['ZGFyaw==', '', 'ODA4MA=='], true],
     [['ZGFyaw==', 'light', 'ODA4MA=='], false],
     [[''], false],
+    [['true'], false],
+    [['8080'], false],
+    [['AAAA'], false],
+    [['b2Zm', '/w=='], true],
   ])('without flags, the values %j are text; warns: %s', async (values, warns) => {
     const { exitCode, stderr } = await imported(JSON.stringify(values.map((value, at) => ({ key: `k${at}`, value }))))
     expect([exitCode, stderr.includes('add "flags": 0')]).toEqual([0, warns])

@@ -63,7 +63,7 @@ async function backups({ isStamped = true } = {}) {
       const { exitCode = 0, stdout, stderr } = await run(['restore', directory, ...target, ...args])
       if (exitCode !== 0) return { exitCode, error: stdout.toString() + stderr, hasDirectory: existsSync(dataDir) }
       const { warnings, reached } = JSON.parse(stdout)
-      for (const warning of warnings) expect(stderr).toContain(`warning: ${warning}\n`)
+      for (const warning of warnings) expect(stderr).toContain(JSON.stringify({ warning }))
       return { value: (await contentOf(dataDir)).a, warnings, reached }
     },
   }
@@ -245,6 +245,10 @@ it.each([
   ]
   expect((await run(args)).stderr).toMatch(warns ? /^warning: .* read as UTC; .* --at \S+\+09:00\n$/ : /^$/)
   expect((await contentOf(dataDir)).a).toBe('1')
+  const { stdout, stderr } = await run([...args, '--json', '--data-dir', `${dataDir}-json`])
+  const { warnings } = JSON.parse(stdout)
+  expect(warnings).toEqual(warns ? [expect.stringContaining('read as UTC')] : [])
+  expect(stderr).toBe(warns ? `${JSON.stringify({ warning: warnings[0] })}\n` : '')
   // The directory is no longer empty.
   const failure = JSON.parse((await run([...args, '--json'])).stderr)
   expect(Object.keys(failure)).toEqual(warns ? ['error', 'messages'] : ['error'])

@@ -12,6 +12,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { messageOf } from '../../lib/errors.ts'
+import { isNullDevice } from '../../platform/descriptors.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { isStdout } from '../shared/files.ts'
 import { CommandFailure, EXIT, warn, writeJson } from '../shared/output.ts'
@@ -67,8 +68,11 @@ export async function deliverToken<T extends { readonly token: string | null }>(
 
 /** A file that the shell creates is usually readable by other users. Under sudo, its mode cannot be changed. */
 async function printSecret(io: DataIo, options: TokenDestination, line: string): Promise<void> {
-  const { file } = io.stdout
+  const { fd, file } = io.stdout
   let problem: string | undefined
+  if (fd !== undefined && isNullDevice(fd))
+    problem =
+      'the new token was discarded, because standard output is closed or /dev/null; if no admin token remains, run quorate auth rescue'
   try {
     if (file !== undefined && isEmptyFile(file) && (fstatSync(file).mode & 0o077) !== 0) fchmodSync(file, 0o600)
   } catch (error) {

@@ -172,7 +172,7 @@ export async function planArchiveRestore(
   source: string,
   options: RestoreTargetOptions,
 ): Promise<ArchivePlan> {
-  await warnOfMissingZone(io, options)
+  for (const warning of missingZoneWarnings(options)) await warn(io, options, warning)
   const goal = parseRestoreTarget(options)
   const archive = await openArchiveAt(source, options)
   const { store = MAIN_STORE } = options
@@ -191,7 +191,7 @@ export async function planArchiveRestore(
       `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "quorate backup list ${source}${store === MAIN_STORE ? '' : ` --store ${store}`}")`,
     )
   const onDamage = ({ message }: Error): void =>
-    void write(io.stderr, `warning: ${printable(message)}. Using an earlier backup and the log that follows it\n`)
+    void warn(io, options, `${message}. Using an earlier backup and the log that follows it`)
   const plan = await planWhenSettled(io, archive, () => planRestore(archive, clusters[0]!, goal, onDamage))
   return {
     origin: { ...plan.base.preamble, members: plan.members },
@@ -200,12 +200,11 @@ export async function planArchiveRestore(
 }
 
 /** The history commands read a time without a zone as local time, but a restore reads it as UTC. */
-async function warnOfMissingZone(io: DataIo, options: RestoreTargetOptions): Promise<void> {
-  const { at = '' } = options
+export function missingZoneWarnings({ at = '' }: RestoreTargetOptions): readonly string[] {
   const local = parseLocalTimestamp(at)
-  if (local === undefined || local.getTime() === parseTimestamp(at)) return
+  if (local === undefined || local.getTime() === parseTimestamp(at)) return []
   const remedy = `for local time, pass --at ${localTime(local).replace(' ', 'T')}`
-  await warn(io, options, `--at has no time zone, so it is read as UTC; ${remedy}`)
+  return [`--at has no time zone, so it is read as UTC; ${remedy}`]
 }
 
 const CLOCK_SKEW_MS_MAX = 60_000

@@ -67,13 +67,15 @@ async function saveTo(
     return undefined
   }
   const file = await fileFor(target, preamble)
-  // Verify the file on disk, because that is what a restore will read. The suffix is fixed, so that the next run
-  // overwrites what a killed one has left.
-  const steps = { suffix: '.partial', verify: (partial: string) => verifyChecksums(io, partial, key) }
+  // Verify the file on disk, because that is what a restore will read.
+  const steps = { verify: (partial: string) => verifyChecksums(io, partial, key) }
+  let size = 0
   await replaceFile(file, steps, async (append) => {
-    for await (const chunk of bytes) await append(chunk)
+    for await (const chunk of bytes) {
+      await append(chunk)
+      size += chunk.length
+    }
   })
-  const { size } = await fs.stat(file)
   return { file, bytes: size, preamble }
 }
 
@@ -100,7 +102,9 @@ export async function listBackups(io: DataIo, source: string, options: ArchiveCo
 
 export async function verify(io: DataIo, file: string, options: VerifyOptions): Promise<void> {
   try {
-    if (options.quick !== true || file === '-') await rejectStream(file)
+    if (options.quick !== true) await rejectStream(file)
+    else if (file === '-')
+      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'to read a pipe, pass /dev/stdin instead of -')
     if (await isArchive(file)) {
       if (!(await verifyArchive(io, await openArchiveAt(file, options), options))) io.exitWith(EXIT.notApplied)
       return

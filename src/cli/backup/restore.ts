@@ -13,13 +13,19 @@ import { timeText } from '../../restore/recovery-target.ts'
 import type { RestoreResult, RestoreDestination } from '../../restore/staging-directory.ts'
 import { resolveSource, storeOfDirectory } from '../../restore/store-sources.ts'
 import { createLogger } from '../../server/observability/logger.ts'
-import { isArchive, planArchiveRestore, type ArchivePlan, type RestoreTargetOptions } from './archive.ts'
+import {
+  isArchive,
+  missingZoneWarnings,
+  planArchiveRestore,
+  type ArchivePlan,
+  type RestoreTargetOptions,
+} from './archive.ts'
 import { verifyChecksums, logDestination, openBackup, reportFileError, toCommandFailure } from './backup.ts'
 import { checkRestorable, restoreStore, waitForRestored, type KnownTarget } from './restore-store.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { rejectStream } from '../shared/files.ts'
-import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, warn, writeJson } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { HINTS } from '../stores/stores.ts'
 
@@ -240,9 +246,10 @@ function nextSteps(options: RestoreOptions, { stores, id }: RestoreSummary): str
 async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSummary): Promise<void> {
   const { dataDir, name } = options
   const store = targetStore(options)
-  for (const warning of outcome.warnings ?? []) await write(io.stderr, `warning: ${printable(warning)}\n`)
+  for (const warning of outcome.warnings ?? []) await warn(io, options, warning)
   if (options.json === true) {
-    await writeJson(io, { dataDir, name, store, ...outcome })
+    const warnings = outcome.warnings && [...missingZoneWarnings(options), ...outcome.warnings]
+    await writeJson(io, { dataDir, name, store, ...outcome, warnings })
     return
   }
   const { clusterId, keys, revision, tokens, isOpen, reached } = outcome

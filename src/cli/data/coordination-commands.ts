@@ -23,6 +23,9 @@ Examples:
 
 Exit codes: 0 success, 3 no such lease, 5 cluster unavailable, 6 outcome unknown.`
 
+const OUTAGE_HELP = `While the cluster is unavailable, quorate retries until --wait has passed. It exits immediately if every node refuses
+connections at the start, unless --timeout is set.`
+
 const LOCK_HELP = `
 Acquires the lock, runs COMMAND, releases the lock, and exits with the exit code of COMMAND. Without COMMAND, it holds
 the lock until Ctrl-C. COMMAND receives the fencing token in QUORATE_LOCK_TOKEN and a value for --fence in
@@ -30,7 +33,9 @@ QUORATE_FENCE.
 
 If the lock is lost, all processes of COMMAND receive SIGTERM, and SIGKILL after a twentieth of --ttl, before another
 client can acquire the lock. If quorate receives SIGTERM, SIGHUP or SIGQUIT, it terminates COMMAND within 8 seconds and
-then releases the lock. If every node refuses connections at the start, quorate exits instead of waiting.
+then releases the lock.
+
+${OUTAGE_HELP}
 
 The fence is valid only in the store that QUORATE_FENCE_STORE identifies. If nested locks in two stores have the same
 name and token, clear that variable to use the outer fence.
@@ -46,6 +51,8 @@ Waits to be elected, then remains the leader while COMMAND runs, or until Ctrl-C
 QUORATE_LEADER_TOKEN and a value for --fence in QUORATE_FENCE. If leadership is lost, COMMAND is terminated as with
 quorate lock. --observe prints the current leader and every change of leader.
 Inside quorate lock, QUORATE_FENCE still refers to the lock.
+
+${OUTAGE_HELP}
 
 Examples:
   quorate elect scheduler --value "$(hostname)" -- ./scheduler
@@ -64,12 +71,13 @@ const withLockOptions = (command: Command): Command =>
           .argParser(milliseconds),
       )
       .addOption(
-        new Option('--wait <TIME>', 'how long to wait in the queue (default and maximum: one day)').argParser(
-          milliseconds,
-        ),
+        new Option(
+          '--wait <TIME>',
+          'how long to wait, in the queue or for the cluster (default and maximum: one day)',
+        ).argParser(milliseconds),
       )
       .option('--owner <NAME>', 'owner name shown to other clients (default: host name and process id)'),
-    'time limit for the first response, including retries; does not apply to waiting in the queue',
+    'time limit for each request; use --wait to limit the total wait',
   )
 
 export function registerLease(program: Command, io: DataIo): void {

@@ -1,6 +1,7 @@
 // `quorate export`: writes a range at one revision as JSON lines, in the format of `GET /v1/kv`. A trailer line marks
 // the export as complete.
 import type { Client } from '../../client/index.ts'
+import { FileSystemError } from '../../storage/errors.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { TRANSFER_TIMEOUT_MS, type KeyOptions, type RangeCommandOptions } from '../shared/data-options.ts'
 import { isStdout, replaceFile } from '../shared/files.ts'
@@ -32,10 +33,9 @@ export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =
         await warn()
         return EXIT.ok
       }
-      const steps = { suffix: `.${process.pid}.tmp`, keepsPermissions: true }
-      const saving = replaceFile(output, steps, (append) => exportTo(context, options, append))
+      const saving = replaceFile(output, { keepsPermissions: true }, (append) => exportTo(context, options, append))
       const { count, revision } = await saving.catch((error: NodeJS.ErrnoException) => {
-        if (error.syscall === undefined) throw error
+        if (error.syscall === undefined && !(error instanceof FileSystemError)) throw error
         throw new CommandFailure('OUTPUT', EXIT.notApplied, `${output} cannot be written: ${error.message}`)
       })
       const omitted = await warn()

@@ -1,5 +1,6 @@
 // Readers for input that is a single JSON document: `etcdctl get --prefix '' -w json`, `consul kv export`, and arrays
 // of entries.
+import { isUtf8 } from 'node:buffer'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { JsonChunks } from './import-json.ts'
@@ -64,7 +65,7 @@ export class EtcdReader implements EntryReader {
  */
 export class ArrayReader implements EntryReader {
   #isConsul: boolean | undefined
-  /** Whether all values without `flags` are base64. Undefined until one is not empty. */
+  /** Whether all values without `flags` look like base64. Undefined until one is not empty. */
   #looksEncoded: boolean | undefined
   readonly #json = new JsonChunks(['$.*'], (value) => this.#take(value))
   #entries: ImportedEntry[] = []
@@ -91,8 +92,7 @@ export class ArrayReader implements EntryReader {
       )
     if (this.#isConsul) return this.#takeFromConsul(entry)
     this.#entries.push(entryOf(entry, `entry ${this.#entryCount}`))
-    if (this.#looksEncoded !== false && entry['value'] !== '')
-      this.#looksEncoded = decoded(entry['value']) !== undefined
+    if (this.#looksEncoded !== false && entry['value'] !== '') this.#looksEncoded = looksEncoded(entry['value'])
   }
 
   #takeFromConsul(entry: JsonObject): void {
@@ -117,6 +117,14 @@ function decoded(text: unknown): Buffer | undefined {
   if (typeof text !== 'string') return undefined
   const bytes = Buffer.from(text, 'base64')
   return bytes.toString('base64') === text ? bytes : undefined
+}
+
+/** Words such as `true` and `8080` are valid base64 too, so this requires padding, or that the result is text. */
+function looksEncoded(value: unknown): boolean {
+  const bytes = decoded(value)
+  if (bytes === undefined) return false
+  const isPadded = bytes.length % 3 !== 0
+  return isPadded || (isUtf8(bytes) && !/(?![\t\n\r])\p{Cc}/u.test(bytes.toString()))
 }
 
 function bytesOf(entry: JsonObject, name: 'key' | 'value', number: number): Buffer {

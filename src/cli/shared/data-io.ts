@@ -21,6 +21,7 @@ export interface DataIo {
 export interface OutputStream {
   readonly isTTY?: boolean
   readonly columns?: number
+  readonly fd?: number
   /** The file descriptor, if the stream is redirected to a regular file. */
   readonly file?: number
   write(chunk: string | Uint8Array, done: (error?: Error | null) => void): boolean

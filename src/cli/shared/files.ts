@@ -1,8 +1,9 @@
 // The rules for arguments that name data files: standard output, symbolic links, pipes and devices.
+import { randomBytes } from 'node:crypto'
 import type { Stats } from 'node:fs'
-import { open, readlink, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises'
-import { dirname, resolve } from 'node:path'
-import { nodeFileSystem } from '../../storage/node-file-system.ts'
+import { open, readdir, readlink, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises'
+import { basename, dirname, join, resolve } from 'node:path'
+import { syncParent } from '../../storage/make-directories.ts'
 import { CommandFailure, EXIT } from './output.ts'
 
 /** Opening one of these paths would truncate or replace a file to which the shell appends. */
@@ -17,8 +18,6 @@ export async function rejectStream(path: string): Promise<void> {
 }
 
 interface ReplaceOptions {
-  /** Appended to the name of the file while it is incomplete. */
-  readonly suffix: string
   /** Copies the mode and owner of the replaced file. Otherwise only the owner can read the new one. */
   readonly keepsPermissions?: boolean
   /** Checks the complete file before it gets its name. */
@@ -31,7 +30,7 @@ interface ReplaceOptions {
  */
 export async function replaceFile<T>(
   path: string,
-  { suffix, keepsPermissions = false, verify }: ReplaceOptions,
+  { keepsPermissions = false, verify }: ReplaceOptions,
   fill: (append: (chunk: string | Uint8Array) => Promise<void>) => Promise<T>,
 ): Promise<T> {
   const existing = await stat(path).catch((error: NodeJS.ErrnoException) => {
@@ -42,8 +41,9 @@ export async function replaceFile<T>(
     throw new CommandFailure('OUTPUT', EXIT.notApplied, `${path} cannot be written: ${reason}`)
   }
   const target = await followLinks(path)
-  const temporary = target + suffix
-  const handle = await open(temporary, 'w', 0o600)
+  await removeLeftovers(target)
+  const temporary = `${target}.${randomBytes(4).toString('hex')}.partial`
+  const handle = await open(temporary, 'wx', 0o600)
   try {
     // Unlike write, writeFile continues after a short write until the chunk is written or the disk is full.
     const result = await fill((chunk) => handle.writeFile(chunk))
@@ -52,7 +52,7 @@ export async function replaceFile<T>(
     await handle.close()
     await verify?.(temporary)
     await rename(temporary, target)
-    await nodeFileSystem.syncDirectory(dirname(target))
+    await syncParent(target)
     return result
   } catch (error) {
     // The first error is the cause.
@@ -60,6 +60,23 @@ export async function replaceFile<T>(
     await rm(temporary, { force: true })
     throw error
   }
+}
+
+const LEFTOVER_AGE_MS = 3_600_000
+
+/**
+ * Removes the temporary files of killed commands, as far as permissions allow. It goes by age, because a writer may run
+ * on another machine. A writer that was only stalled then fails, without touching the target.
+ */
+async function removeLeftovers(target: string): Promise<void> {
+  const names = await readdir(dirname(target)).catch(() => [])
+  const removals = names
+    .filter((name) => /^(.+)\.[\da-f]{8}\.partial$/.exec(name)?.[1] === basename(target))
+    .map(async (name) => {
+      const path = join(dirname(target), name)
+      if (Date.now() - (await stat(path)).mtimeMs > LEFTOVER_AGE_MS) await rm(path)
+    })
+  await Promise.allSettled(removals)
 }
 
 /** Unlike `realpath`, this also follows a link whose target does not exist yet. The links must not form a cycle. */
