@@ -22,9 +22,13 @@ export async function keepLogs(where: string): Promise<void> {
   const { logNumber, nextFile } = await readIntactVersion(where)
   if (!levelDbWritesReport(where)) return
   // An older log is obsolete. Replaying it would override later writes.
-  for (const name of await fs.readdir(where))
-    if (name.endsWith('.log') && parseInt(name) >= logNumber)
-      await linkOrCopy(`${where}/${name}`, `${where}/${name}.${nextFile}.kept`)
+  const logs = (await fs.readdir(where)).filter((name) => name.endsWith('.log') && parseInt(name) >= logNumber)
+  for (const name of logs) {
+    const kept = `${where}/${name}.${nextFile}.kept`
+    await linkOrCopy(`${where}/${name}`, kept)
+    // If a power failure left only its beginning, replaying that would override its end.
+    await syncFile(kept)
+  }
 }
 
 /** Call after opening. Returns the reason if LevelDB may have skipped a log. The database must then not be used. */
@@ -37,10 +41,8 @@ export async function releaseLogs(where: string): Promise<string | undefined> {
   let lastNumber = names.reduce((last, name) => Math.max(last, parseInt(name) || 0), 0)
   for (const name of kept) {
     const path = `${where}/${name}`
-    if (mustRestore) {
-      await syncFile(path)
-      await fs.rename(path, `${where}/${fileName(++lastNumber, 'log')}`)
-    } else await fs.rm(path)
+    if (mustRestore) await fs.rename(path, `${where}/${fileName(++lastNumber, 'log')}`)
+    else await fs.rm(path)
     await nodeFileSystem.syncDirectory(where)
   }
   return failure
