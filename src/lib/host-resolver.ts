@@ -9,7 +9,7 @@ import type { Timers } from './timers.ts'
 const WAIT_MS = 30
 /** A lookup that has run for this long is mentioned in error messages. */
 const SLOW_MS = 500
-/** A slow failure says nothing about lookups that start this much later (RFC 2308, section 7). */
+/** Repeated slow failures are remembered for this long (RFC 2308, section 7), a single one for as long as it took. */
 const OUTAGE_MEMORY_MS = 300_000
 /** Bounds the memory for names. The name that was added first is forgotten first. */
 const NAMES_MAX = 1_024
@@ -131,7 +131,9 @@ export class HostResolver {
     if (error.code === 'ENOTFOUND') this.#known.delete(host)
     const [now, known] = [this.#clock.now(), this.#known.get(host)]
     if (known === undefined) return error
-    known.outage = now - startedAtMs < SLOW_MS ? undefined : { sinceMs: silentSinceMs, untilMs: now + OUTAGE_MEMORY_MS }
+    const tookMs = now - startedAtMs
+    const untilMs = now + (known.outage === undefined ? tookMs : OUTAGE_MEMORY_MS)
+    known.outage = tookMs < SLOW_MS ? undefined : { sinceMs: silentSinceMs, untilMs }
     return known.addresses
   }
 }

@@ -35,7 +35,7 @@ describe('the resolver', () => {
 
   test.each([
     ['quick', 5, 1_000],
-    ['old', 10_000, 300_000],
+    ['old', 10_000, 10_000],
   ])('waits in full after a failure that is %s', (_, failureMs, laterMs) => {
     const clock = new VirtualClock()
     const { resolver, lookups, results, resolve } = scriptedResolver(clock)
@@ -70,6 +70,9 @@ describe('the resolver', () => {
     expect(timed()).toEqual([1_800, 'old'])
     expect(timed()).toEqual([0, 'old'])
     lookups.at(-1).finish(failure('EAI_AGAIN'))
+    expect(timed()).toEqual([110, 'old'])
+    lookups.at(-1).finish(failure('EAI_AGAIN'))
+    clock.advance(60_000)
     expect(timed()).toEqual([110, 'old'])
     lookups.at(-1).finish(failure('EAI_AGAIN'))
     expect(timed(80, 'new')).toEqual([80, 'new'])
