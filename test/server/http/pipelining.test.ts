@@ -80,8 +80,8 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
   it('drops a slow listing whose client has gone', async () => {
     const { connection, peer } = await open()
     connection.socket.end(text('GET /v1/kv?minRevision=1000&timeout=60s'))
-    await eventually(() => connection.socket.bytesRead > 0).toBe(true)
-    expect([peer.writable, peer.bytesWritten % 'HTTP/1.1 100 Continue\r\n\r\n'.length]).toEqual([true, 0])
+    const [probe] = await once(connection.socket, 'data')
+    expect([peer.writable, statusesIn(probe)[0]]).toEqual([true, 100])
     connection.socket.destroy()
     await eventually(() => peer.destroyed).toBe(true)
   })
