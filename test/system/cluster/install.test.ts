@@ -147,7 +147,7 @@ describe('under a scope', () => {
       import { Client } from '${name}-client'
       const node = await startNode({ dataDir: 'embedded', listen: '${ANY_PORT}', thread: 'worker' })
       const cluster = await testCluster()
-      for (const endpoints of [node.url!, cluster.endpoints]) {
+      for (const endpoints of ['http://127.0.0.1:' + node.httpAddress!.port, cluster.endpoints]) {
         const client = new Client({ endpoints, timeoutMs: 60_000 })
         await client.put('greeting', 'hello')
         console.log((await client.get('greeting'))?.text())
