@@ -36,6 +36,7 @@ export const ETCD_BUGS: readonly Bug[] = [
       ),
     ],
     ...SIMULATION,
+    narrowedTo: 'an empty range',
   },
   {
     id: 'X4a',
