@@ -113,7 +113,10 @@ export interface AppendCommand extends Retryable {
 
 export type CompareOperator = '=' | '!=' | '<' | '>'
 
-/** The comparison must hold for every key in the range. An empty range counts as one absent key. @opaque */
+/**
+ * A comparison in a transaction, which clients create with `when`. On a range, it must hold for every key. A range
+ * without keys is compared as if it were one missing key. @opaque
+ */
 export type Compare = {
   readonly range: KeyRange
   readonly operator: CompareOperator

@@ -261,7 +261,8 @@ export class Client {
   list(prefix: Key, options?: Omit<ListOptions, keyof RangeOptions>): AsyncGenerator<Entry, void, undefined>
   /**
    * Iterates over a range in key byte order. Pages are fetched on demand, all at the same revision, and `timeoutMs`
-   * applies to each. Throws COMPACTED if that revision is compacted meanwhile. Options in `overrides` take precedence.
+   * applies to each page. Throws COMPACTED if that revision is compacted during the iteration. If `options` and
+   * `overrides` both set an option, `overrides` takes precedence.
    */
   list(options?: ListOptions, overrides?: ListOptions): AsyncGenerator<Entry, void, undefined>
   list(
@@ -272,8 +273,8 @@ export class Client {
   }
 
   /**
-   * Streams a range over one connection. Use it instead of `list` when reading may take longer than history is
-   * retained.
+   * Streams a range over one connection. Use it for long iterations, during which `list` could fail because its
+   * revision is compacted.
    */
   scan(options: ScanOptions = {}): Scan {
     return new Scan(this.#core, options)
@@ -288,7 +289,7 @@ export class Client {
 
   /** Counts the keys in a range. As in `list`, a string or bytes are short for `{ prefix }`. */
   count(range?: Key | CountOptions, options?: Omit<CountOptions, keyof RangeOptions>): Promise<number>
-  /** Without a range, it counts all keys. */
+  /** Counts the keys in the range that `options` selects, or all keys if it selects none. */
   count(options?: CountOptions): Promise<number>
   async count(
     range: Key | CountOptions = absentRange(arguments),
@@ -321,9 +322,10 @@ export class Client {
   }
 
   /**
-   * Reverts a key or prefix to an earlier point in time. This is atomic for up to 128 changed keys and 3 MiB; more
-   * require `batches`. Rejects with PRECONDITION_FAILED if an affected key is modified concurrently. `timeoutMs`
-   * applies to each request. If a response is lost, the request is not retried and the outcome is `unknown`.
+   * Reverts a key or prefix to an earlier point in time. A revert of up to 128 changed keys and 3 MiB is atomic. A
+   * larger one requires the option `batches`. Rejects with PRECONDITION_FAILED if an affected key is modified
+   * concurrently. `timeoutMs` applies to each request. If a response is lost, the request is not retried and the
+   * outcome is `unknown`.
    */
   async revert(keys: PastKeys, options: RevertOptions): Promise<RevertResult> {
     return revert(this.#core, keys, options)
@@ -354,9 +356,9 @@ export class Client {
   }
 
   /**
-   * Runs an optimistic transaction: calls `body`, then commits its writes atomically. If it writes, and a key that it
-   * read has changed, `body` is called again, so it must have no other side effects. Rejects with CONFLICT after
-   * `attempts` tries.
+   * Runs an optimistic transaction: calls `body`, then commits its writes atomically. If a key that `body` read has
+   * changed by then, nothing is written and `body` is called again. It must therefore have no other side effects. A
+   * `body` that writes nothing is not called again for such a change. Rejects with CONFLICT after `attempts` tries.
    */
   async transaction<T>(
     body: (transaction: Transaction) => Promise<T> | T,
@@ -369,8 +371,8 @@ export class Client {
 
   /**
    * Watches a key or range. Every change is delivered exactly once and in order, even across node failures. Without
-   * `revision` or `initial`, the watch starts when a node receives it, so await its `ready` before a write that it must
-   * see.
+   * `revision` or `initial`, the watch starts only when its request reaches a node. To be sure that it sees a write,
+   * await `watcher.ready` before you write.
    */
   watch(options: WatchOptions = {}): Watcher {
     return new Watcher(this.#core, options)
@@ -402,11 +404,12 @@ export class Client {
   }
 
   /**
-   * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. Give
-   * each process its own key. If the key expires or is deleted, the client writes it again and emits a process warning.
-   * If another writer overwrites the key, the client leaves that value alone. If several processes register one key,
-   * the last to start takes it over, and any of the others may write it once it is gone. The registration keeps the
-   * process alive.
+   * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. The
+   * registration keeps the process alive. Give each process its own key.
+   * - If the key expires or is deleted, the client writes it again and emits a process warning.
+   * - If another writer overwrites the key, the client leaves the new value in place.
+   * - If several processes register the same key, the last one to start overwrites it. Once that key is deleted or
+   *   expires, any of the others may write it again.
    */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
   keepRegistered<R extends UpdatableRegistration = UpdatableRegistration>(
@@ -440,21 +443,24 @@ export class Client {
     return this.#core.run(leaseRequest(checkLeaseId(id)), options)
   }
 
-  /** Renews any client's lease once. Resolves with its TTL in milliseconds. */
+  /** Renews a lease once, even if another client created it. Resolves with its TTL in milliseconds. */
   async keepLeaseAlive(id: string, options: CallOptions = {}): Promise<number> {
     checkOptions(options, ALLOWED.call)
     return (await keepAlive(this.#core, checkLeaseId(id), options)).ttlMs
   }
 
-  /** Revokes any client's lease and deletes its keys. Resolves with the number of deleted keys. */
+  /**
+   * Revokes a lease and deletes its keys, even if another client created it. Resolves with the number of deleted keys.
+   */
   async revokeLease(id: string, options: NotedOptions = {}): Promise<number> {
     checkOptions(options, ALLOWED.noted)
     return writes.revokeLease(this.#core, checkLeaseId(id), options)
   }
 
   /**
-   * Acquires a lock. Waiters are served in FIFO order. If `waitMs` elapses, the client reads who holds the lock, and
-   * then rejects with LOCKED. Locks are not reentrant: a holder that acquires its lock again waits for itself.
+   * Acquires a lock. Waiters are served in FIFO order. If `waitMs` elapses, the call rejects with LOCKED, after one
+   * more read to name the holder in the message. Locks are not reentrant: a second call by the holder waits like any
+   * other.
    */
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     checkOptions(options, ALLOWED.lock)
@@ -621,9 +627,9 @@ export class Client {
 
   /**
    * Erases all earlier values of a key from the files of every member. The current value is kept, and existing backups
-   * still contain the earlier values. Resolves when no reachable member is still erasing; check `complete` in the
-   * result to see whether all members have finished. `timeoutMs` limits each request, and `signal` can limit the whole
-   * wait.
+   * still contain the earlier values. The call waits while any reachable member is erasing. Other members may not have
+   * finished when it resolves, so check `complete` in the result. `timeoutMs` limits each request, and `signal` can
+   * limit the whole wait.
    */
   async purge(key: Key, options: CallOptions = {}): Promise<PurgeResult> {
     checkOptions(options, ALLOWED.call)
@@ -648,8 +654,8 @@ export class Client {
 
   /**
    * Streams a backup of the entire store, including every write acknowledged before the call. Save the bytes to a file
-   * for `quorate restore`. `timeoutMs` limits only the retries before the stream starts. A node may be silent for 60
-   * seconds, and an interrupted stream throws instead of resuming.
+   * for `quorate restore`. `timeoutMs` limits only the retries before the stream starts. The stream throws if it is
+   * interrupted, or if the node sends nothing for 60 seconds. It does not resume.
    */
   backup(options: CallOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
     checkOptions(options, ALLOWED.call)
@@ -662,7 +668,8 @@ export class Client {
    * Closes the client, and the clients that `store` and `shards` returned. Closing twice has no effect.
    * - Pending calls reject with CLOSED. A write that was already sent may still be applied, so await writes first.
    * - `for await` loops over watches end normally. Those over scans, backups and observers throw CLOSED.
-   * - Waiters, registrations and candidates are removed from the store. This delays `close` by at most two seconds.
+   * - The client removes its lock waiters, registered keys and election candidates from the store. This delays `close`
+   *   by at most two seconds.
    * - Leases and held locks are not released. Their signals are aborted, and they expire after their TTL.
    */
   async close(): Promise<void> {

@@ -2,7 +2,7 @@
 // deterministic layers. It uses only integers, with ratios as probabilities, so a seed gives the same sequence on every
 // machine. Do not use it for secrets.
 
-/** A reproducible stream of integers. @opaque */
+/** A pseudorandom number generator. The same seed produces the same integers. @opaque */
 export class Prng {
   #a: number
   #b: number

@@ -8,9 +8,9 @@ export interface TestClusterOptions {
   /** Determines the random choices of all nodes and clients, such as who is elected. Random by default. */
   readonly seed?: string | number
   /**
-   * If false, time starts at 2026-12-01 00:00 UTC and passes only during `advance` and while a fault waits for a
-   * leader. Lock owners default to `client 1`, `client 2` and so on. A test with a `seed` then replays exactly.
-   * Default: true.
+   * If false, time starts at 2026-12-01 00:00 UTC. It passes only during `advance`, and while a method such as `kill`
+   * or `heal` waits for a leader. Lock owners default to `client 1`, `client 2` and so on. A test with a `seed` then
+   * replays exactly. Default: true.
    */
   readonly realTime?: boolean
   /** Advances fake timers that `advance` cannot detect. For node:test, use `(ms) => t.mock.timers.tick(ms)`. */

@@ -47,7 +47,10 @@ interface TestMember {
 /** An additional store of a test cluster. It is closed together with the cluster. */
 export type CreatedTestStore = Omit<TestCluster, 'createStore' | 'createShards' | 'close' | typeof Symbol.asyncDispose>
 
-/** The basic members of a store. Applications may implement this type, so it gets no new members. */
+/**
+ * A subset of the properties and methods of `CreatedTestStore`. Applications may implement this type, so later releases
+ * add nothing to it.
+ */
 export type TestStore = Omit<CreatedTestStore, 'freeze' | 'thaw' | 'partition' | 'silence'>
 
 export class TestCluster implements AsyncDisposable {
@@ -135,7 +138,7 @@ export class TestCluster implements AsyncDisposable {
     return this.#machines.map((name) => this.#clientNetwork.urlOf(name, this.#offset))
   }
 
-  /** The name of the leader, or undefined if no leader is followed by a majority. */
+  /** The name of the leader, or undefined if no majority of the nodes agrees on one. */
   get leader(): string | undefined {
     const running = [...this.#members.values()].filter(isConnected)
     const leader = running.find(
@@ -157,8 +160,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Starts an additional store for `client.store(name)`. It shares this cluster's clock, but has its own faults. It
-   * runs on the first three nodes, or on n1 if there are fewer.
+   * Starts an additional store for `client.store(name)`. It shares this cluster's clock, but faults are injected into
+   * each store separately. It runs on the first three nodes, or only on n1 if the cluster has fewer than three.
    */
   async createStore(name: string): Promise<CreatedTestStore> {
     return (await this.#createStores(name, undefined))[0]!
@@ -246,8 +249,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Crashes a node, like `kill -9`, and resolves with its name. If a majority remains, it first advances time until
-   * there is a leader.
+   * Crashes a node, like `kill -9`, and resolves with its name. If a majority remains, the call advances time until
+   * those nodes have a leader, and resolves only then.
    */
   async kill(who: Who): Promise<string> {
     const member = this.#find(who)
@@ -315,8 +318,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Makes the open client connections of a node, or those of a client, permanently drop everything without a reset, as
-   * when a firewall forgets them. New connections work.
+   * Simulates a firewall that forgets connections: they drop all data from now on, but are not reset. For a node, this
+   * affects its open connections to clients. For a client, it affects all its open connections. New connections work.
    */
   silence(who: Who | Client): void {
     this.#assertOpen()
@@ -346,8 +349,11 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Applies the next write to keys, from any client, but drops the connection before the response is sent. With 'lock'
-   * or 'lease', does this to the next request that changes a lock or election, or a lease.
+   * Loses one response: the node applies the next matching request from any client, but the connection drops before the
+   * response is sent. `call` selects the request:
+   * - `write`: a write to keys.
+   * - `lock`: a request that changes a lock or election.
+   * - `lease`: a request that changes a lease.
    */
   loseNextAnswer(call: LostCall = 'write'): void {
     this.#assertOpen()

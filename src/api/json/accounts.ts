@@ -16,8 +16,10 @@ import {
 } from './shape.ts'
 
 /**
- * `off`: a token is required only to change accounts. `permissive`: requests that lack a permission are counted, not
- * rejected; account changes are still checked. `enforce`: every request is checked.
+ * How a store enforces permissions.
+ * - `off`: a token is required only to change accounts.
+ * - `permissive`: requests that lack a permission are allowed, but counted. Account changes are still checked.
+ * - `enforce`: every request is checked.
  */
 export type AuthMode = (typeof AUTH_MODES)[number]
 export const AUTH_MODES = ['off', 'permissive', 'enforce'] as const
@@ -91,7 +93,7 @@ export interface MissingRight extends Infer<typeof missingRight> {}
 const missingRight = object({
   /** Empty for requests without a valid token. */
   account: text,
-  /** What the requests lacked. */
+  /** The kind of permission that the requests lacked, or `token` if they had no valid token. */
   needs: extensible(oneOf<string>('token', ...RIGHTS, 'cluster')),
   /** The key prefix, lock prefix or cluster permission. Null if the token was missing. */
   on: addedLater(orNull(text)),

@@ -31,9 +31,12 @@ export const LeasesAnswer = object({
 /** The holder of a lock, or one of its waiters. */
 export interface LockPlace extends Infer<typeof waiter> {}
 export const waiter = object({
-  /** The fencing token, which is higher than all earlier ones. A waiter that was passed over gets a new one. */
+  /**
+   * The fencing token, which is higher than all earlier ones. A waiter that loses its turn gets a new token when it
+   * moves to the end of the queue.
+   */
   token: refined(count, { minimum: 1 }),
-  /** The request's `owner`. The client appends `/` and a random ID. */
+  /** The `owner` given in the lock request. The TypeScript client appends `/` and a random ID. */
   owner: refined(text, { maxLength: WIRE_LIMITS.ownerBytesMax }),
   /** ID of the lease that holds this queue position. */
   lease: leaseId,

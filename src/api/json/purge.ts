@@ -19,7 +19,7 @@ const memberStatus = object({
 /** A copy of a store that a machine set aside after a move or a restore. A purge does not erase it. */
 export interface PreviousCopy extends Infer<typeof previousCopy> {}
 const previousCopy = object({
-  /** Null if the copy is too damaged to tell. */
+  /** The name of the store, or null if the copy is too damaged to identify. */
   store: orNull(text),
   /** The name of the machine that has the copy. */
   machine: text,
@@ -34,8 +34,9 @@ export const PurgeStatusAnswer = object({
   /** The progress of each member. */
   members: list<MemberPurgeStatus>(memberStatus),
   /**
-   * The copies on the machines of the members that responded, or absent if there are none. A store reports its own
-   * copies, and `main` those of all stores. They do not affect `complete`. Each machine lists up to 100.
+   * Old copies of a store that a purge does not erase, or absent if there are none. Each machine whose member responded
+   * lists up to 100. `main` reports the copies of all stores, and any other store only its own. They do not affect
+   * `complete`.
    */
   previousCopies: optional(list<PreviousCopy>(previousCopy)),
 })
@@ -44,7 +45,10 @@ export interface PurgeResult extends Infer<typeof PurgeAnswer> {}
 export const PurgeAnswer = object({
   /** The store revision, which a purge does not change. */
   revision: count,
-  /** The `modRevision` of the current value, which is kept. Null if the key does not exist. */
+  /**
+   * The revision at which the key's current value was written. A purge keeps that value. Null if the key does not
+   * exist.
+   */
   currentRevision: orNull(count),
   ...PurgeStatusAnswer.properties,
 })

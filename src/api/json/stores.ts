@@ -45,15 +45,18 @@ export const StoreAnswer = either<ShardsLocation, StoreLocation>(shardsLocation,
 export interface CreateStoreOptions {
   /** One, three or five machines. Defaults to the three reachable machines with the fewest stores. */
   readonly on?: readonly string[] | undefined
-  /** The store's client port, or that of the first shard. Defaults to the lowest free port that no store has had. */
+  /**
+   * The store's client port, or that of the first shard. Defaults to the lowest free port that no store has used
+   * before.
+   */
   readonly port?: number | undefined
-  /** Creates this many stores, for `client.shards()`. */
+  /** Creates a sharded store with this many shards, each a store of its own. Open it with `client.shards()`. */
   readonly shards?: number | undefined
 }
 
 interface AdminToken extends Infer<typeof adminToken> {}
 const adminToken = object({
-  /** The store's admin token, shared by all shards. It is null unless `main` enforces accounts. */
+  /** The store's admin token, shared by all shards. It is null unless the auth mode of `main` is `enforce`. */
   token: orNull(text),
 })
 
@@ -74,7 +77,8 @@ export const DroppedStoreAnswer = object({
  * - `moving`: the store is available, but its members are not the intended machines yet.
  * - `degraded`: the store is available, but a member is down, or a machine is not relaying its port.
  * - `unavailable`: no reachable machine leads the store.
- * - `unregistered`: the catalog lacks the store or inherited it through a restore, so it must be adopted or restored.
+ * - `unregistered`: the store is missing from the catalog, or its catalog entry came from a restored backup of `main`.
+ *   Adopt or restore the store.
  */
 export type StoreHealth = Infer<typeof storeHealth>
 const storeHealth = extensible(oneOf('healthy', 'starting', 'moving', 'degraded', 'unavailable', 'unregistered'))
@@ -91,7 +95,7 @@ const storeNode = object({
   lagEntries: optional<number | undefined>(count),
 })
 
-/** Fields that only the store's leader can report are null without one. */
+/** The status of a store or shard. If it has no leader, the fields that only a leader can report are null. */
 export interface StoreStatus extends Infer<typeof storeStatus> {}
 const storeStatus = object({
   ...storeLocation.properties,
@@ -121,13 +125,13 @@ const storeStatus = object({
   nodes: list<StoreNode>(storeNode),
   /** Complete sentences that say what is wrong and what to do. */
   problems: list(text),
-  /** The ids of restores that will never take effect, until their directories are deleted. */
+  /** The ids of rejected restores, which will never take effect. Each is listed until its directories are deleted. */
   rejectedRestores: optional(list(text)),
 })
 
 export interface MachineStatus extends Infer<typeof machineStatus> {}
 const machineStatus = object({
-  /** Its name as a member of `main`. */
+  /** The machine's member name in the store `main`. */
   name: text,
   /** False if the machine did not respond, or if it is an embedded node, which hosts no stores. */
   available: flag,
@@ -143,7 +147,7 @@ export const StoresAnswer = object({
   machines: list<MachineStatus>(machineStatus),
   /** Ordered by name and shard index. `main` is not included. */
   stores: list<StoreStatus>(storeStatus),
-  /** Present while machines that respond still run or relay a dropped store. */
+  /** Dropped stores that a reachable machine is still running or relaying. Absent if there are none. */
   stopping: optional(list(object({ name: text, machine: text }))),
 })
 

@@ -5,7 +5,7 @@ import { deletePrefix } from './delete-prefix.ts'
 import { isBranded } from '../../lib/brand.ts'
 
 export interface KeyvStoreOptions {
-  /** Prefix for all keys in the store. Default: `keyv/`. */
+  /** The prefix that the adapter adds to each of its keys. Default: `keyv/`. */
   readonly prefix?: string
 }
 

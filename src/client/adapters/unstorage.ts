@@ -5,7 +5,7 @@ import { Client, type ClientOptions, type Mirror } from '../index.ts'
 import { deletePrefix } from './delete-prefix.ts'
 
 interface CommonOptions {
-  /** Prefix for all keys in the store. Default: `storage/`. */
+  /** The prefix that the adapter adds to each of its keys. Default: `storage/`. */
   readonly prefix?: string
   /** A namespace under the prefix, as in other unstorage drivers. */
   readonly base?: string

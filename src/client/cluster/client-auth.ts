@@ -21,7 +21,7 @@ export type { Account, AuthMode, ClusterRight, Grant, Role }
 export interface PermissionChange {
   /** The new enforcement mode. */
   readonly mode?: AuthMode
-  /** Roles by name. Each replaces all permissions of an existing role. */
+  /** Roles by name. If a role already exists, all its permissions are replaced. */
   readonly roles?: Readonly<Record<string, Partial<Role> | null>>
   /** Accounts by name. Removing an account revokes its tokens. */
   readonly accounts?: Readonly<Record<string, Account | null>>
@@ -34,7 +34,7 @@ export interface NewTokenOptions extends CallOptions {
   readonly note?: string
   /** Lifetime in milliseconds. By default, the token is valid until it is revoked. */
   readonly ttlMs?: number
-  /** Registers this token, which another shard has issued, instead of generating one. */
+  /** A token that another shard has issued. It is registered instead of a new one, so that it works on both shards. */
   readonly token?: string | undefined
 }
 
@@ -70,7 +70,8 @@ export class ClientAuth {
   }
 
   /**
-   * Lists roles, accounts and tokens. `missing` comes from the node at `endpoint`, or from any node if it is omitted.
+   * Lists roles, accounts and tokens. The result's `missing` field covers only the node that responds. Pass `endpoint`
+   * to choose that node.
    */
   async list(endpoint?: string, options: CallOptions = {}): Promise<Permissions> {
     checkOptions(options, ALLOWED.call)

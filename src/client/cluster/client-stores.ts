@@ -35,15 +35,19 @@ export class ClientStores {
     return this.#core.run(request('list', 'read', 'GET', '/v1/stores', StoresAnswer), options)
   }
 
-  /** Reads the port offset of a store, or of each of its shards. Needs no token. Rejects with STORE_NOT_FOUND. */
+  /**
+   * Looks up the port and port offset of a store, or of each of its shards. Needs no token. Rejects with
+   * STORE_NOT_FOUND if the store does not exist.
+   */
   async locate(name: string, options: CallOptions = {}): Promise<StoreLocation | ShardsLocation> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(request('locate', 'read', 'GET', pathOf(name), StoreAnswer), options)
   }
 
   /**
-   * Creates a store, and resolves while it is still bootstrapping. Save `token`, because it cannot be retrieved later.
-   * For the same reason, the request is not retried if its outcome is unknown.
+   * Creates a store, without waiting for it to finish bootstrapping. Save the `token` in the result, because it cannot
+   * be retrieved later. The request is not retried if its outcome is unknown, because a retry could not return the
+   * token.
    */
   async create(name: string, options: CreateStoreOptions & CallOptions = {}): Promise<CreatedStore> {
     checkOptions(options, ALLOWED.createStore)
@@ -60,7 +64,10 @@ export class ClientStores {
     return this.#core.run(request('move', 'repeatable', 'POST', path, storeLocation, { from, to }), options)
   }
 
-  /** Registers a running store that the catalog lacks, or that it inherited through a restore of `main`. */
+  /**
+   * Registers a running store in the catalog, the list of stores that `main` keeps. Use it if the store is missing from
+   * the catalog, or if its catalog entry came from a restored backup of `main`.
+   */
   async adopt(name: string, options: CallOptions = {}): Promise<StoreLocation | ShardsLocation> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(request('adopt', 'admin', 'POST', `${pathOf(name)}/adopt`, StoreAnswer, {}), options)

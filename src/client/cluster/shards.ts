@@ -12,7 +12,10 @@ export class ShardSet<C extends { close(): Promise<void> }> {
     this.all = all
   }
 
-  /** Returns the client of the shard that `key` belongs to. Use the same `key` for data that changes together. */
+  /**
+   * Returns the client of the shard that `key` belongs to. To keep data that changes together in one shard, pass the
+   * same `key` for all of it, such as a customer ID.
+   */
   for(key: Key): C {
     return this.all[this.indexOf(key)]!
   }

@@ -15,8 +15,9 @@ export interface LeadOptions extends Omit<LockOptions, 'waitMs'> {
   /** Closes the candidacy. */
   readonly signal?: AbortSignal | undefined
   /**
-   * How long closing the candidacy waits for `work` to return before it resigns, in milliseconds. Meanwhile,
-   * `leadership.signal` is aborted, but fenced writes still succeed. Closing the client ends the wait. Default: 0.
+   * The time that `work` gets to return when the candidacy is closed, in milliseconds. The candidate resigns
+   * afterwards. During this time, `leadership.signal` is aborted, but fenced writes still succeed. Closing the client
+   * ends the wait. Default: 0.
    */
   readonly graceMs?: number | undefined
 }

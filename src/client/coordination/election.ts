@@ -43,11 +43,12 @@ export class Election {
   }
 
   /**
-   * Campaigns, and campaigns again whenever the leadership is lost, until the candidacy is closed. `work` is called
-   * each time that this candidate is elected, and must stop when `leadership.signal` is aborted. If `work` throws, the
-   * candidate reports the error, resigns and campaigns again. If `work` returns, the candidate remains the leader.
-   * After a loss, the next campaign waits up to ten seconds for `work` to return. If the earlier call is still running
-   * when `work` is called again, `onProblem` is notified.
+   * Takes part in the election until the candidacy is closed, and calls `work` each time that this candidate is
+   * elected. `work` must stop when `leadership.signal` is aborted.
+   * - If `work` returns, the candidate remains the leader.
+   * - If `work` throws, the candidate reports the error, resigns and campaigns again.
+   * - If the leadership is lost, the candidate waits up to ten seconds for `work` to return, and campaigns again.
+   * - If it is elected while the previous `work` is still running, it calls `onProblem`, and starts `work` anyway.
    */
   lead(value: string | Uint8Array, work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Candidacy {
     checkOptions(options, ALLOWED.lead)
@@ -63,8 +64,8 @@ export class Election {
 
   /**
    * Yields the current leader, then each change of leader or value; undefined means that there is no leader. A slow
-   * consumer may receive outdated states, and may miss intermediate ones. The iterator survives node failures and never
-   * goes back to an earlier leader of the same store.
+   * consumer may receive outdated states, and may miss intermediate ones. The iterator survives node failures. It never
+   * yields an earlier leader after a later one, unless the store was restored or created again.
    */
   async *observe(options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void> {
     checkOptions(options, ALLOWED.observe)

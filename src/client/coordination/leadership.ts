@@ -53,8 +53,9 @@ export class Leadership {
   }
 
   /**
-   * Gives up leadership. Succeeds if it was already lost, but can reject during an outage or after the client was
-   * closed. It then expires at most one TTL after its fenced writes have settled.
+   * Gives up leadership. Succeeds even if it was already lost. The call can reject during an outage or after the client
+   * was closed. In that case, the leadership expires at most one TTL after the writes that use it as `fence` have
+   * settled.
    */
   async resign(options: CallOptions = {}): Promise<void> {
     checkOptions(options, ALLOWED.call)

@@ -74,8 +74,8 @@ export class Lease {
 
   /**
    * This signal is aborted when the lease is revoked or may have been lost. It is aborted before the store can expire
-   * the lease, unless the event loop is blocked. A revocation by ID is noticed at the next renewal, which is due every
-   * third of the TTL.
+   * the lease, unless the event loop is blocked. If the lease is revoked by its ID, as with `revokeLease`, the client
+   * notices at the next renewal. It renews three times per TTL.
    */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
@@ -105,7 +105,10 @@ export class Lease {
     await this.revoke()
   }
 
-  /** Aborts `signal`, and stops the keep-alives once no earlier write needs them. Does not notify the store. */
+  /**
+   * Lets the lease expire, without notifying the store. Aborts `signal` immediately, and stops renewing the lease once
+   * the pending writes that use it have settled.
+   */
   abandon(why: string): void {
     this.#giveUp(why)
   }

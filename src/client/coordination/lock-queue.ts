@@ -23,9 +23,9 @@ import { outlastsSilence, waitInQueue, type QueueProtocol, type WaiterEntry } fr
 
 export interface LockOptions extends RecoveryOptions {
   /**
-   * TTL in milliseconds. The lock is lost if the client cannot renew it within 90% of this time. Default: 15,000. If
-   * the TTL is longer than that, a waiter loses its turn if it has been silent for 15 s, and later moves to the end of
-   * the queue.
+   * TTL in milliseconds. The lock is lost if the client cannot renew it within 90% of this time. Default: 15,000. With
+   * a TTL above 15 s, a waiter loses its turn if it has not renewed its lease for 15 s. Its next renewal moves it to
+   * the end of the queue.
    */
   readonly ttlMs?: number | undefined
   /**
@@ -36,9 +36,9 @@ export interface LockOptions extends RecoveryOptions {
   /** Identifies the holder in `lockInfo` and the CLI, up to 200 bytes. Default: the host name and process ID. */
   readonly owner?: string | undefined
   /**
-   * Timeout for each request in milliseconds (1 to 60,000). It does not limit the wait: during an outage, the call
-   * retries for `waitMs` plus this time. Default: the client's `timeoutMs`. If neither is set, a request can take up to
-   * 30 s on a slow cluster.
+   * Timeout for each request in milliseconds (1 to 60,000). Default: the client's `timeoutMs`. If neither is set, a
+   * request can take up to 30 s on a slow cluster. To limit the wait for the lock, use `waitMs`. During an outage, the
+   * call keeps retrying for `waitMs` plus `timeoutMs`.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the wait, which rejects with ABORTED within a second. It does not release an acquired lock. */

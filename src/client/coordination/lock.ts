@@ -37,17 +37,18 @@ export class Lock {
 
   /**
    * This signal is aborted after `release`, or when the lock may have been lost. Stop the protected work when this
-   * happens. It is aborted before the lock can expire, unless the event loop is blocked. A forced release or a restore
-   * is noticed only at the next renewal, which is due every third of the TTL. Another client may hold the lock by then,
-   * so use `fence`.
+   * happens. It is aborted before the lock can expire, unless the event loop is blocked. If someone else releases the
+   * lock, or the store is restored from a backup, the client notices only at the next renewal. It renews three times
+   * per TTL. Another client may hold the lock by then, so pass the lock as `fence` to your writes.
    */
   get signal(): AbortSignal {
     return this.#lease.signal
   }
 
   /**
-   * Releases the lock. Succeeds if it was already lost, but can reject during an outage or after the client was closed.
-   * It then expires at most one TTL after its fenced writes have settled.
+   * Releases the lock. Succeeds even if the lock was already lost. The call can reject during an outage or after the
+   * client was closed. In that case, the lock expires at most one TTL after the writes that use it as `fence` have
+   * settled.
    */
   async release(options: CallOptions = {}): Promise<void> {
     const valid = toleratedOptions(this.#core.checks, options, ALLOWED.call)
@@ -101,7 +102,10 @@ export async function leaveQueue(
 export interface LockInfo {
   /** Undefined if the lock is free. */
   readonly holder: LockPlace | undefined
-  /** The waiters, starting with the next holder. Those that were passed over come last, even if the lock is free. */
+  /**
+   * The waiters, starting with the next holder. Waiters that lost their turn because they stopped renewing their lease
+   * come last. They are listed even if the lock is free.
+   */
   readonly queue: readonly LockPlace[]
 }
 

@@ -20,40 +20,48 @@ import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 
 export interface RegistrationOptions extends RecoveryOptions {
-  /** How long the key outlives a process that has died, in milliseconds. Default: 15,000. */
+  /** TTL of the key's lease in milliseconds. If the process dies, the key expires after this time. Default: 15,000. */
   readonly ttlMs?: number | undefined
 }
 
 /** A registered key. It is deleted when the registration is closed, its `signal` is aborted or the client is closed. */
 export interface Registration extends AsyncDisposable {
   /**
-   * Resolves when the key has been written, however long the cluster is unavailable. Rejects if the first write fails
-   * for another reason, such as a missing permission; the registration has then ended.
+   * Resolves when the key has been written. While the cluster is unavailable, it stays pending without a timeout. If
+   * the first write fails for another reason, such as a missing permission, it rejects and the registration ends.
    */
   readonly ready: Promise<void>
   /**
-   * Whether the last renewal succeeded and found the key. It can take 90% of the TTL to notice an outage. A key that
-   * was deleted is written again at the next renewal, within a third of the TTL. If another writer overwrites the key
-   * without the registration's lease, this is false until the key is deleted or expires. Do not attach other keys to
-   * the lease, because the client would then miss a deletion of the registered key.
+   * Whether the last renewal of the lease succeeded and found the key.
+   * - During an outage, this can remain true for 90% of the TTL.
+   * - If the key is deleted, the next renewal writes it again, within a third of the TTL. Do not attach other keys to
+   *   the lease, because the client would then miss the deletion.
+   * - If another writer overwrites the key without the registration's lease, this is false until the key is deleted or
+   *   expires.
    */
   readonly isRegistered: boolean
   /**
-   * Deletes the key, unless it was replaced. During an outage, it reports a problem and resolves within `timeoutMs`.
+   * Deletes the key, unless another writer has replaced it. During an outage, it reports the failure to `onProblem` and
+   * still resolves within `timeoutMs`.
    */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** The result of `keepRegistered`, which always has `update`. A plain `Registration` can be assigned to this type. */
+/**
+ * The result of `keepRegistered`: a `Registration` with an `update` method. The result always has this method, but the
+ * type also accepts a plain `Registration`, such as a test double.
+ */
 export interface UpdatableRegistration extends Registration, Omittable<Updatable> {}
 
 interface Updatable {
   /**
    * Changes the value, and writes the key again if it is missing. Resolves once the key has this value, or the value of
-   * a later `update`. Rejects with PRECONDITION_FAILED if another writer has replaced the key. During an outage, it
-   * rejects as `put` does. After either failure, the registration remembers the value, and writes it at the first
-   * renewal at which that is possible. A write that keeps the registration's lease does not count as another writer's.
+   * a later `update`. It fails in these cases:
+   * - If another writer has overwritten the key without the registration's lease, it rejects with PRECONDITION_FAILED.
+   * - During an outage, it rejects as `put` does.
+   *
+   * In both cases, the registration keeps the new value, and tries to write it again at each renewal of its lease.
    */
   update(value: string | Uint8Array): Promise<void>
 }

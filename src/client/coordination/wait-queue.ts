@@ -23,14 +23,14 @@ import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 
 export interface LineOptions extends RecoveryOptions {
   /**
-   * TTL in milliseconds. The permit is lost if the client cannot renew it within 90% of this time. Default: 15,000. If
-   * the TTL is longer than that, a waiter loses its turn if it has been silent for 15 s.
+   * TTL in milliseconds. The permit is lost if the client cannot renew it within 90% of this time. Default: 15,000.
+   * With a TTL above 15 s, a waiter loses its turn if it has not renewed its lease for 15 s.
    */
   readonly ttlMs?: number | undefined
   /**
-   * If set, the call rejects if a request to join the queue does not succeed within this time. The client then removes
-   * its queue entry, which can take the same time again. To limit the whole wait, pass a `signal` such as
-   * `AbortSignal.timeout(10_000)`.
+   * Timeout for each request to join the queue, in milliseconds. If you set it and such a request times out, the call
+   * rejects. The client then removes its queue entry, which can take another `timeoutMs`. To limit the whole wait, pass
+   * a `signal` such as `AbortSignal.timeout(10_000)`.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the wait, which rejects with ABORTED within a second. It does not release an acquired permit or lock. */
@@ -47,15 +47,15 @@ export class Hold {
 
   /**
    * This signal is aborted after `release`, or when the permit or lock may have been lost. Stop the protected work when
-   * this happens. A loss is noticed as quickly as with `Lock.signal`. Deleting the holder's key is a forced release.
+   * this happens. A loss is noticed as quickly as with `Lock.signal`. To force a release, delete the holder's key.
    */
   get signal(): AbortSignal {
     return this.#lease.signal
   }
 
   /**
-   * Releases the permit or lock. Succeeds if it was already lost, but can reject during an outage or after the client
-   * was closed. It then expires after its TTL.
+   * Releases the permit or lock. Succeeds even if it was already lost. The call can reject during an outage or after
+   * the client was closed. In that case, the permit or lock expires after its TTL.
    */
   async release(options: CallOptions = {}): Promise<void> {
     await this.#lease.revoke(options)

@@ -5,7 +5,7 @@ import { OMITTED_VALUE } from './placeholders.ts'
 import { isBranded } from '../../lib/brand.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 
-/** The properties of a new `Entry`, without `keyText`. @opaque */
+/** The argument of the `Entry` constructor: the properties of an entry, except `keyText`. @opaque */
 export interface EntryFacts {
   readonly key: Key
   readonly value: Uint8Array
@@ -49,7 +49,7 @@ export class Entry implements EntryFacts {
   readonly version: number
   /** ID of the lease that the key is attached to, if any. */
   readonly lease: string | undefined
-  /** Remaining TTL of that lease in milliseconds, if the response included it. */
+  /** Remaining TTL of the key's lease in milliseconds, if the response included it. */
   readonly ttlMs: number | undefined
   /** Time of the last change, if the store recorded it. Available from `get`, listings, watches and diffs. */
   readonly modifiedAt: Date | undefined

@@ -22,10 +22,10 @@ const CLIENT_CODES = {
   CLOSED: false,
 } as const satisfies Record<string, boolean>
 
-/** A code of the server or of the client, as listed in docs/reference/errors.md. @opaque */
+/** An error code from the server or the client, as listed in docs/reference/errors.md. @opaque */
 export type ClientErrorCode = ErrorCode | keyof typeof CLIENT_CODES
 
-/** The properties of a new `ClientError`, of which `outcome` and `retryable` are required. @opaque */
+/** The properties to pass to the `ClientError` constructor. Only `outcome` and `retryable` are required. @opaque */
 export interface ClientErrorFacts {
   readonly outcome: Outcome
   readonly retryable: boolean

@@ -20,8 +20,8 @@ import { checkScope } from '../options/scope-check.ts'
 import { keyParameter, rangeQuery } from '../keys/listing.ts'
 
 /**
- * A key, or a range: `{ prefix }`, or `{ from, to }`. A string always selects one key. If it ends in `/` and the result
- * is empty, the process emits a warning; `{ key }` never causes one.
+ * A key, or a range: `{ prefix }`, or `{ from, to }`. A string always selects one key, even if it ends in `/`. Because
+ * such a string looks like a prefix, an empty result causes a process warning. Pass `{ key }` to avoid the warning.
  */
 export type PastKeys = Key | RangeOptions | { readonly key: Key }
 
@@ -45,7 +45,7 @@ export interface Change {
   readonly value: Uint8Array | undefined
   /** The media type that was stored with the value, if any. */
   readonly contentType: string | undefined
-  /** The key's lease or, for a deletion, the lease whose expiry or revocation caused it. */
+  /** For a put, the ID of the key's lease. For a deletion, the ID of the lease whose expiry or revocation caused it. */
   readonly lease: string | undefined
   /** Time of the change, if the store recorded it. */
   readonly modifiedAt: Date | undefined
@@ -90,15 +90,18 @@ export interface RevertResult {
   readonly revision: number
   /** The point in time that the keys were reverted to. */
   readonly to: FoundMoment
-  /** The keys that were written, or would be with `dryRun`. */
+  /**
+   * The keys that were written, or that would be written with `dryRun`. `precedenceOnly` marks a nested setting that is
+   * rewritten with its current value, only to restore its precedence.
+   */
   readonly keys: readonly { readonly key: Key; readonly type: 'put' | 'delete'; readonly precedenceOnly?: true }[]
   /** Keys that were left unchanged because they have or had a lease. */
   readonly skipped: readonly Key[]
   /** Changed keys that `except` excluded. */
   readonly excluded: readonly Key[]
-  /** The total number of skipped keys. Each response lists at most 1,000. */
+  /** The total number of skipped keys. `skipped` may be shorter, because a node lists at most 1,000 per response. */
   readonly skippedCount: number
-  /** The total number of excluded keys. Each response lists at most 1,000. */
+  /** The total number of excluded keys. `excluded` may be shorter, because a node lists at most 1,000 per response. */
   readonly excludedCount: number
   /** The number of transactions used, or that would be used with `dryRun`. */
   readonly transactions: number

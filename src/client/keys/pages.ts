@@ -20,7 +20,10 @@ import { keyOfString, type Key } from '../entries/keys.ts'
 export interface Page {
   /** The entries on this page, ordered by key. */
   readonly entries: readonly Entry[]
-  /** With `separator`, the distinct common prefixes, each up to and including the separator. */
+  /**
+   * With `separator`, the distinct prefixes one level down, each including the separator. For example, with the prefix
+   * `a/` and the separator `/`, the keys `a/b/1` and `a/b/2` appear here once, as `a/b/`.
+   */
   readonly prefixes: readonly Key[]
   /** Store revision of the page. */
   readonly revision: number

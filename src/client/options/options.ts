@@ -17,12 +17,17 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Options of objects that outlive failures, such as watches, mirrors and waiters. */
+/**
+ * Options of long-running objects that recover from failures automatically, such as watches, mirrors and lock waiters.
+ */
 export interface RecoveryOptions extends CallOptions {
   /**
-   * Called when the object has been unable to recover for eight seconds, when it keeps retrying an error that needs
-   * intervention, and when a listener throws. A waiter also reports repeated failures to renew its lease in time. The
-   * original error is the `cause`. Default: emit a process warning.
+   * Receives the object's problems, with the original error as `cause`. Default: emit a process warning. It is called
+   * in these cases:
+   * - The object has been unable to recover for eight seconds.
+   * - It keeps retrying after an error that needs intervention.
+   * - One of its listeners throws.
+   * - A waiter repeatedly fails to renew its lease in time.
    */
   readonly onProblem?: ((problem: Error) => unknown) | undefined
   /**
@@ -42,8 +47,8 @@ export interface ReadOptions extends CallOptions {
    */
   readonly consistency?: 'linearizable' | 'stale' | undefined
   /**
-   * Maximum acceptable lag in milliseconds. Implies `consistency: 'stale'`. Rejects with TOO_STALE if the nodes lag
-   * more until the timeout.
+   * Maximum acceptable lag in milliseconds. Implies `consistency: 'stale'`. If a node lags more, the client tries
+   * another. The read rejects with TOO_STALE if no node is recent enough before the timeout.
    */
   readonly maxStaleMs?: number | undefined
   /**
@@ -114,8 +119,8 @@ export interface ScanOptions extends RangeOptions {
   /** Reads the range as of this store revision. Rejects with COMPACTED if the revision has been compacted. */
   readonly revision?: number | undefined
   /**
-   * How long to keep trying to connect, initially and after each disconnect, in milliseconds. The last attempt may end
-   * later. Default: the client's `timeoutMs`.
+   * How long to keep trying to connect, initially and after each disconnect, in milliseconds. An attempt that is
+   * already in progress may run past this time. Default: the client's `timeoutMs`.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the scan. The `for await` loop then throws ABORTED. */
@@ -150,8 +155,8 @@ export interface RevertOptions extends NotedOptions {
   /** Reports what would change, without writing. */
   readonly dryRun?: boolean | undefined
   /**
-   * Allows a large revert to use several transactions. After a failure, resume it by calling `revert` with the revision
-   * that the error names.
+   * Allows a large revert to use several transactions. If it fails partway, the error message names a revision. To
+   * resume, call `revert` again with that revision as `to`.
    */
   readonly batches?: boolean | undefined
   /** With `batches`, called after each request with the number of keys processed so far. */
@@ -176,8 +181,8 @@ export interface DeleteRangeOptions extends NotedOptions, RangeOptions {
  */
 export interface WriteConditions {
   /**
-   * Writes only if the key is still as `get` returned it. Passing `undefined` is not the same as omitting the option:
-   * it requires that the key is still missing.
+   * Writes only if the key has not changed since `get` returned this entry. Passing `undefined` is not the same as
+   * omitting the option: it requires that the key is still missing.
    */
   readonly ifUnchanged?: Entry | undefined
   /** Writes only if the key's `revision` equals this value. 0 means that the key must not exist. */
@@ -189,9 +194,9 @@ export interface WriteConditions {
 }
 
 /**
- * A lock or leadership that protects a write: the store rejects the write with PRECONDITION_FAILED unless this token
- * holds the lock or leads the election. Pass a `Lock`, a `Leadership`, or the name and token of one. The error has
- * `details.reason === 'fenced'`, which distinguishes it from a failed condition.
+ * Makes a write conditional on holding a lock or leading an election. Pass a `Lock`, a `Leadership`, or its `name` and
+ * `token`. If that lock or leadership is no longer held, the store rejects the write with PRECONDITION_FAILED. The
+ * error has `details.reason === 'fenced'`, which distinguishes it from a failed condition.
  */
 export interface FenceOption {
   /** The name of the lock or election. */
@@ -259,7 +264,7 @@ export interface ClientOptions {
   readonly strict?: boolean | undefined
   /**
    * Default timeout for each call in milliseconds (1 to 60,000). If it is not set, a call fails after about 5 seconds
-   * without progress. On a slow cluster, this grows to at most 30 seconds.
+   * without progress. A slow cluster gets more time, but no more than 30 seconds per call.
    */
   readonly timeoutMs?: number | undefined
   /**
@@ -268,21 +273,21 @@ export interface ClientOptions {
    */
   readonly readFrom?: 'leader' | 'any' | 'first' | undefined
   /**
-   * Controls which of the members' advertised addresses are used in addition to `endpoints`. Following them lets you
-   * replace members without restarting the application.
-   * - `verified` (default): addresses at which the expected node of the same cluster responds. This skips addresses
-   *   that are only reachable inside a container network.
-   * - `true`: all addresses.
-   * - `false`: none.
+   * Controls which of the members' advertised addresses the client uses in addition to `endpoints`. With these
+   * addresses, you can replace members without restarting the application.
+   * - `verified` (default): uses an address only if the expected node of this cluster responds there. This skips
+   *   addresses that are only reachable inside a container network.
+   * - `true`: uses all addresses.
+   * - `false`: uses only `endpoints`.
    */
   readonly followAdvertised?: 'verified' | boolean | undefined
   /**
-   * If true (default), writes carry session sequence numbers, so they are retried across crashes and leader changes and
-   * applied once, with the exceptions in docs/reference/guarantees.md. If false, a write whose response is lost fails
-   * with the outcome `unknown`.
+   * If true (default), the client numbers its writes within a session, so that the store recognizes duplicates. It can
+   * then retry a write after a crash or a leader change, and the write is applied only once. The exceptions are in
+   * docs/reference/guarantees.md. If false, a write whose response is lost fails with the outcome `unknown`.
    */
   readonly sessions?: boolean | undefined
-  /** Maximum number of calls in flight. Default 10,000. `getMany` counts once per key. */
+  /** Maximum number of calls in flight. Default 10,000. Each key of a `getMany` counts as one call. */
   readonly inflightMax?: number | undefined
   /**
    * Maximum number of calls queued once `inflightMax` is reached. Time in the queue counts toward `timeoutMs`. Further

@@ -61,8 +61,8 @@ export interface SettingsOptions extends CallOptions {
    */
   readonly fallbackToDefaults?: boolean | undefined
   /**
-   * Timeout for each request in milliseconds (1 to 60,000). A timeout fails the initial load. After that, reads that
-   * time out are retried. Default: the client's `timeoutMs`.
+   * Timeout for each request in milliseconds (1 to 60,000). During the initial load, a timeout makes the load fail.
+   * Once the settings are loaded, reads that time out are retried. Default: the client's `timeoutMs`.
    */
   readonly timeoutMs?: number | undefined
   /** Closes the settings. During the initial load, the call rejects with ABORTED. */
@@ -70,8 +70,8 @@ export interface SettingsOptions extends CallOptions {
 }
 
 /**
- * Each setting has its own default or schema. With one schema for all settings, a single invalid value would block the
- * others. For a Zod object, pass its `shape`. @opaque
+ * An object with a default value or a schema for each setting. Do not pass one schema for the whole object, because a
+ * single invalid value would then block all other settings. For a Zod object, pass its `shape`. @opaque
  */
 export type Defaults<D> = D & {
   readonly '~standard'?: 'pass a schema for each setting, such as z.object({ ... }).shape'
@@ -152,7 +152,10 @@ export class Settings<D extends object> implements AsyncDisposable {
     return this.#revision >= 0
   }
 
-  /** Whether the settings have caught up with the store. It can take 12 seconds to notice that they are behind. */
+  /**
+   * Whether the settings have caught up with the store. This can remain true for 12 seconds after they have fallen
+   * behind.
+   */
   get isCurrent(): boolean {
     return this.state === 'live'
   }
@@ -163,9 +166,9 @@ export class Settings<D extends object> implements AsyncDisposable {
   }
 
   /**
-   * Writes settings in one transaction, and resolves once `values` reflects them. If the watch is disconnected, it
-   * resolves at the timeout and `values` catches up later. Rejects with BAD_PARAMETER, writing nothing, if any value is
-   * invalid.
+   * Writes settings in one transaction, and resolves once `values` reflects them. If the write succeeds while the watch
+   * that updates `values` is disconnected, the call resolves at its timeout, and `values` catches up later. Rejects
+   * with BAD_PARAMETER, writing nothing, if any value is invalid.
    */
   async set(changes: SettingChanges<D>, options: NotedOptions = {}): Promise<void> {
     checkOptions(options, ALLOWED.noted)

@@ -27,8 +27,8 @@ import { SnapshotReader } from './snapshot-reader.ts'
 export interface TransactionOptions extends NotedOptions {
   /**
    * Timeout for each read and each commit, in milliseconds (1 to 60,000). Default: the client's `timeoutMs`. To limit
-   * the whole transaction, use `signal`. Aborting it makes the reads and the commit fail, but does not interrupt the
-   * function.
+   * the whole transaction, use `signal`. Aborting the signal makes the reads and the commit fail, but does not
+   * interrupt `body`.
    */
   readonly timeoutMs?: number | undefined
   /** Maximum number of attempts before rejecting with CONFLICT. Default: 16. */
@@ -89,8 +89,8 @@ export class Transaction {
 
   /**
    * Reads a key at the store revision of the transaction's first read. Resolves with undefined if the key does not
-   * exist. For a key written in this transaction, returns the buffered value with a `revision` of 0. Reads that
-   * start together, as in `Promise.all`, share one request.
+   * exist. After a `put` of the key in this transaction, the entry has the uncommitted value, and its `revision` is 0.
+   * Reads that start together, as in `Promise.all`, share one request.
    */
   async get(key: Key): Promise<Entry | undefined> {
     const name = keyString(key)
@@ -137,7 +137,10 @@ export class Transaction {
     return mayWait && this.#core.hasSpareRoom ? { [CONFLICTS]: String(conflicts) } : {}
   }
 
-  /** Writes a value when the transaction commits. To keep the TTL of the key, pass its entry's `lease`. */
+  /**
+   * Writes a value when the transaction commits. To keep the key's TTL, read its entry and pass
+   * `{ lease: entry.lease }`.
+   */
   put(key: Key, value: string | Uint8Array, options: Lifetime & { readonly contentType?: string } = {}): void {
     checkOptions(options, PUT_OPTIONS)
     const operation = putCommand(key, value, options)

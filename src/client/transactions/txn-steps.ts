@@ -126,9 +126,9 @@ export const op = {
   },
 
   /**
-   * Like `get`, but parses the value as JSON, and validates it if you pass a synchronous `schema`. This happens after
-   * the commit. An invalid value makes `commit` reject with INVALID_VALUE, but the writes remain applied. To validate
-   * before writing, use `client.transaction`.
+   * Like `get`, but parses the value as JSON, and validates it if you pass a synchronous `schema`. The client does both
+   * after the commit. An invalid value therefore makes `commit` reject with INVALID_VALUE, but the writes remain
+   * applied. To validate before writing, use `client.transaction`.
    */
   getJson<T = unknown>(
     key: Key,
@@ -197,8 +197,8 @@ export interface Comparison {
 /** The result of `when`. */
 export interface EntryComparison extends Comparison {
   /**
-   * Succeeds if the key is still as `get` returned it. With `undefined`, the key must still be missing. Not available
-   * for a range.
+   * Succeeds if the key has not changed since `get` returned `entry`. With `undefined`, the key must still be missing.
+   * Not available for a range.
    */
   isUnchanged(entry: Entry | undefined): Compare
 }

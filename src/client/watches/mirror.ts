@@ -40,8 +40,8 @@ export interface MirrorChange {
 /** What a mirror's listeners receive. */
 export interface MirrorUpdate extends MirrorChange {
   /**
-   * True for the last change of a transaction or of a listing, and for a single write. The mirror then matches a state
-   * that the store has had. While this is false, the mirror may be only partly updated.
+   * True for the last change of a transaction or of a listing, and for a single write. The mirror is then a consistent
+   * snapshot of the prefix. While this is false, the mirror may be only partly updated.
    */
   readonly isComplete: boolean
 }
@@ -88,8 +88,8 @@ const isSameEntry = (a: Entry | undefined, b: Entry | undefined): boolean =>
   Buffer.compare(a.value, b.value) === 0
 
 /**
- * An in-memory copy of all entries under a prefix. Only its listeners can see a partly applied transaction. The values
- * are shared, so do not modify them.
+ * An in-memory copy of all entries under a prefix. The changes of a transaction appear together, except inside an
+ * `onChange` listener, which runs after each single change. The values are shared, so do not modify them.
  */
 export class Mirror implements Iterable<readonly [Key, Entry]> {
   readonly #supervisor: Supervisor
@@ -126,7 +126,10 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     return this.#ended
   }
 
-  /** Whether the mirror has caught up with the store. It can take 12 seconds to notice that it has fallen behind. */
+  /**
+   * Whether the mirror has caught up with the store. This can remain true for 12 seconds after the mirror has fallen
+   * behind.
+   */
   get isCurrent(): boolean {
     return this.state === 'live'
   }

@@ -26,8 +26,8 @@ export interface WatchOptions extends RangeOptions, RecoveryOptions {
   /** Adds the replaced or deleted entry to each event, as `previous`. */
   readonly prev?: boolean | undefined
   /**
-   * How long to keep trying to make the first connection, in milliseconds. The last attempt may end later. Reconnection
-   * has no timeout. Default: the client's `timeoutMs`.
+   * How long to keep trying to make the first connection, in milliseconds. An attempt that is already in progress may
+   * run past this time. Reconnection has no timeout. Default: the client's `timeoutMs`.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the watch. The `for await` loop then throws ABORTED. */
@@ -77,9 +77,11 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
   }
 
   /**
-   * Resolves when the watch has started. It delivers every write that starts later, and none that was acknowledged
-   * before `watch` was called, unless `revision` or `initial` asks for it. Writes in between may or may not be
-   * delivered. Rejects if the watch fails or is closed first; that is never an unhandled rejection.
+   * Resolves when the watch has started. Rejects if the watch fails or is closed first, but never causes an unhandled
+   * rejection. Without `revision` or `initial`, these rules apply:
+   * - A write that starts after `ready` has resolved is delivered.
+   * - A write that was acknowledged before the call to `watch` is not delivered.
+   * - A write in between may or may not be delivered.
    */
   get ready(): Promise<void> {
     this.#onReadyRead?.()

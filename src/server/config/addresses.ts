@@ -6,7 +6,7 @@ import { withoutSecrets } from '../../lib/secrets.ts'
 import { parseUrl } from '../../lib/url.ts'
 
 export interface Address {
-  /** The host without brackets. */
+  /** A host name or IP address. An IPv6 address has no brackets. */
   readonly host: string
   /** With 0, the system assigns a port to listen on. */
   readonly port: number

@@ -1,6 +1,9 @@
 // The error thrown for an invalid configuration.
 
-/** Lists every problem found. The CLI prints one per line and exits with the usage error code. */
+/**
+ * The error for an invalid configuration, with every problem that was found. The CLI prints one per line and exits with
+ * the usage error code.
+ */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError'
   /** One message for each problem. */

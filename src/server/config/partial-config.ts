@@ -37,7 +37,10 @@ type OriginalField = (typeof ORIGINAL_FIELDS)[number]
 type RequiredField = keyof { [K in keyof NodeConfig as object extends Pick<NodeConfig, K> ? never : K]: K }
 type AddedField = Exclude<RequiredField, OriginalField>
 
-/** A `NodeConfig` whose optional fields may also be undefined when they are read. @opaque */
+/**
+ * A hand-written configuration. It has the fields of `NodeConfig`, but the type of every optional field includes
+ * `undefined`. @opaque
+ */
 export type PartialNodeConfig = Pick<NodeConfig, OriginalField> & Partial<NodeConfig>
 
 // The type exported as `NodeConfig`. Applications written for 0.1.0 construct it without the newer fields, while those
@@ -45,7 +48,7 @@ export type PartialNodeConfig = Pick<NodeConfig, OriginalField> & Partial<NodeCo
 /** The configuration of a node. Omitted optional fields get their defaults. */
 export interface PublicConfig extends Omit<NodeConfig, AddedField>, Omittable<Pick<NodeConfig, AddedField>> {}
 
-/** The result of `loadConfig`, exported as `LoadedConfig`. */
+/** The result of `loadConfig`. */
 export interface PublicLoadedConfig extends Omit<LoadedConfig, 'config'> {
   /** The configuration to pass to `startNode`. */
   readonly config: PublicConfig

@@ -24,7 +24,10 @@ import { WorkerSupervisor } from './worker-supervisor.ts'
 export function startNode(options: EmbedOptions): Promise<EmbeddedNode>
 /** Starts a node with a hand-written configuration. Omitted optional fields get their defaults. */
 export function startNode(config: PartialNodeConfig, logger: PinoLogger): Promise<RunningNode>
-/** Starts a node with a configuration from `loadConfig`. Resolves when it listens, possibly without a leader. */
+/**
+ * Starts a node with a configuration from `loadConfig`. Resolves once the node is listening, even if the cluster has no
+ * leader yet.
+ */
 // oxlint-disable-next-line typescript/unified-signatures -- Parameters<typeof startNode> uses the last overload
 export function startNode(config: PublicConfig, logger: PinoLogger): Promise<RunningNode>
 export async function startNode(

@@ -22,7 +22,7 @@ export interface LoggerSettings {
 export interface NodeLog {
   /** The pino logger to pass to `startNode`. */
   readonly log: Logger
-  /** Writes buffered lines, waiting briefly for a slow reader. Call it before the process exits. */
+  /** Writes the buffered log lines, and waits briefly if the destination is slow. Call it before the process exits. */
   flush(): void
 }
 
