@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { BINARY_PAGE, encodePage } from '../../src/api/codec/page-codec.ts'
 import { Client } from '../../src/client/index.ts'
+import { TransportError } from '../../src/client/connection/transport.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { parsePage } from '../../src/client/keys/pages.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -19,7 +20,7 @@ beforeEach(async () => {
 afterEach(() => cluster[Symbol.asyncDispose]())
 
 /** A client whose requests for pages pass through `exchange`. */
-function clientWith(exchange, ports = {}): Client {
+function clientWith(exchange, ports = {}, options = {}): Client {
   const real = new UndiciTransport()
   const send = (request) => real.send(request)
   const transport = {
@@ -28,7 +29,7 @@ function clientWith(exchange, ports = {}): Client {
     close: () => real.close(),
   }
   return new Client(
-    { endpoints: cluster.endpoints, followAdvertised: false, timeoutMs: TIMEOUT_MS },
+    { endpoints: cluster.endpoints, followAdvertised: false, timeoutMs: TIMEOUT_MS, ...options },
     { transport, ...ports },
   )
 }
@@ -214,7 +215,30 @@ describe('large pages', () => {
     }
   })
 
-  test('follow the first page of a mirror, as far as its pace allows', async () => {
+  test.each([
+    ['a fast link', 0, [3_500]],
+    ['a link that needs 21 s for it', 6, [3_500]],
+    ['a link that is too slow for it', 10, [3_500, 1_000, 1_000, 1_000, 500]],
+  ])('come first for a mirror with the default timeout, on %s', async (_, msPerEntry, expected) => {
+    await fill(3_500)
+    const [clock, counts] = [new VirtualClock(), []]
+    const throttled = async (request, send) => {
+      const response = await send({ ...request, headers: { ...request.headers, 'quorate-partial-page': 'false' } })
+      counts.push(parsePage(response, false).entries.length)
+      for (let ms = 0; ms < counts.at(-1) * msPerEntry; ms += 100) {
+        clock.advance(100)
+        if (request.cancellation.isCancelled) throw new TransportError('broken', 'the request was cancelled')
+        request.progress.received()
+      }
+      return response
+    }
+    await using client = clientWith(throttled, { clock }, { timeoutMs: undefined })
+    await using mirror = client.mirror('k/')
+    await mirror.ready
+    expect([mirror.size, counts]).toEqual([3_500, expected])
+  })
+
+  test('follow the first page of a mirror that has a timeout, as far as its pace allows', async () => {
     await fill(3_500)
     for (const [pageMs, counts] of [
       [0, [1_000, 2_500]],

@@ -2,7 +2,6 @@
 // new connection resumes at the first revision that was not fully delivered, and skips the events already delivered
 // from it. This works because all nodes send the events of a revision in the same order.
 import { HEARTBEAT_HEADER } from '../../api/headers.ts'
-import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { isOtherStore, lacksKnownId, parseStoreIdentity } from '../../api/store-identity.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
@@ -21,6 +20,7 @@ import type { PageOptions, RangeOptions } from '../options/options.ts'
 import { keyParameter, pageRequest, rangeQuery } from '../keys/listing.ts'
 import type { Page } from '../keys/pages.ts'
 import { HeadTracker } from './head-tracker.ts'
+import { PageSizer } from './page-sizer.ts'
 
 export type WatchEvent =
   | {
@@ -74,11 +74,13 @@ export class ChangeFeed {
   #delivered = 0
   #hasResponse = false
   readonly #store = new CursorStore()
+  readonly #pages: PageSizer
 
   constructor(core: ClientCore, supervisor: Supervisor, options: FeedOptions) {
     this.#core = core
     this.#supervisor = supervisor
     this.#options = options
+    this.#pages = new PageSizer(supervisor)
     this.#listing = options.initial === true ? {} : undefined
     this.#next = options.revision
   }
@@ -183,16 +185,11 @@ export class ChangeFeed {
   /** Any node can serve the next page, so no entry is delivered twice. */
   async *#list(position: { cursor?: string | undefined; revision?: number }): AsyncGenerator<WatchEvent, void> {
     const { key, keysOnly, isFollower } = this.#options
-    const { clock, timing } = this.#supervisor.context
-    const { timeoutMs } = timing.deadline(this.#supervisor.timeoutMs)
-    let limit: number = WIRE_LIMITS.pageEntriesMax
     let head: number
     do {
-      const startMs = clock.now()
-      const { page, storeAt } = await this.#readPage({ keysOnly, limit, cursor: position.cursor })
-      // A node does not know the speed of the link. At this page's pace, the next takes a quarter of the timeout.
-      const entriesPerMs = page.entries.length / Math.max(1, clock.now() - startMs)
-      limit = Math.max(WIRE_LIMITS.pageEntriesMax, Math.floor((entriesPerMs * timeoutMs) / 4))
+      const { page, storeAt } = await this.#pages.read((limit) =>
+        this.#readPage({ keysOnly, limit, cursor: position.cursor }),
+      )
       head = storeAt
       position.revision ??= page.revision
       position.cursor = page.cursor
