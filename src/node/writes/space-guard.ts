@@ -126,7 +126,10 @@ export function lowMembers(
 }
 
 function noSpace(members: readonly string[], deletes: string): QuorateError {
-  const disks = members.length === 1 ? `The disk of ${members[0]} has` : `The disks of ${members.join(' and ')} have`
+  const disks =
+    members.length === 1
+      ? `The disk of ${members[0]} has`
+      : `The disks of ${members.slice(0, -1).join(', ')} and ${members.at(-1)} have`
   return new QuorateError(
     'NO_SPACE',
     `${disks} less free space than the reserve: free up space there. ${deletes} Reads still work.`,

@@ -11,7 +11,7 @@ function space(node: NodeReport): Finding[] {
   if (free === undefined || reserve === undefined || free > 2 * reserve) return []
   const name = nameOf(node)
   const remedy = `free up space on the disk of ${name}, or use a larger disk`
-  const left = `${Math.floor(free / 1_048_576)} MiB are free`
+  const left = `${Math.floor(free / 1_048_576)} MiB are free, and --space-reserve is ${Math.floor(reserve / 1_048_576)} MiB`
   return free < reserve
     ? [
         problem(
