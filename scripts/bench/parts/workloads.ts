@@ -1,4 +1,4 @@
-// Compares what applications use the stores for: locks, transactions, watches, leases and loading a prefix.
+// Compares what applications use the stores for: puts, gets, locks, transactions, watches, leases and loading a prefix.
 import { temporaryFolder } from '../cleanup.ts'
 import { whole } from '../format.ts'
 import { typeScriptProgram } from '../load/generator-process.ts'
@@ -11,16 +11,18 @@ import { Comparison } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
 import { workloadTables, type WorkloadRow } from './workloads/report.ts'
-import { firstLoadsIn, WorkloadTrial, type Contender } from './workloads/trial.ts'
+import { firstLoadsIn, WorkloadTrial, type Contender, type WorkloadShape } from './workloads/trial.ts'
 
-interface Definition {
+interface Definition extends WorkloadShape {
   readonly name: string
-  readonly scenario: ScenarioName
-  readonly clients: number
 }
 
 /** The keys are the values of `--workloads`. First loads come last, because they need a much larger data set. */
 export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
+  ['put-callers', { name: 'Put, one client with 256 callers', scenario: 'put', clients: 1, callers: 256 }],
+  ['get-callers', { name: 'Get, one client with 256 callers', scenario: 'get', clients: 1, callers: 256 }],
+  ['put-clients', { name: 'Put, 64 clients', scenario: 'put', clients: 64 }],
+  ['get-clients', { name: 'Get, 64 clients', scenario: 'get', clients: 64 }],
   ['free-lock', { name: 'Take and release a free lock', scenario: 'lock', clients: 1 }],
   ['contended-lock', { name: '16 clients take turns at one lock', scenario: 'lock', clients: 16 }],
   ['transactions', { name: '8 clients update one key in transactions', scenario: 'counter', clients: 8 }],
@@ -35,6 +37,8 @@ const GENERATOR = typeScriptProgram(new URL('../load/workloads/generator.ts', im
 const SETTLE_MS_MAX = 10_000
 /** The warm-up, in rounds. V8 needs longer to compile code that runs only a few hundred times a second. */
 const WARM_UP_ROUNDS: Readonly<Record<ScenarioName, number>> = {
+  put: 3,
+  get: 3,
   lock: 6,
   counter: 6,
   idle: 6,
@@ -46,7 +50,7 @@ const WARM_UP_ROUNDS: Readonly<Record<ScenarioName, number>> = {
 export const workloads: Part = {
   name: 'workloads',
   runs: 'default',
-  summary: 'locks, transactions, watches, idle clients and prefix loads, each with a client library',
+  summary: 'puts, gets, locks, transactions, watches, idle clients and prefix loads, each with a client library',
   budgetSeconds,
   run,
 }
@@ -130,9 +134,10 @@ async function measure(
   { seconds }: BenchContext,
   comparison: Comparison,
   contenders: Contenders,
-  { name, scenario, clients }: Definition,
+  { name, ...shape }: Definition,
 ): Promise<WorkloadRow> {
-  const trialOf = (contender: Contender): WorkloadTrial => new WorkloadTrial(contender, scenario, clients)
+  const { scenario } = shape
+  const trialOf = (contender: Contender): WorkloadTrial => new WorkloadTrial(contender, shape)
   const ours = trialOf(contenders.ours)
   const [npm, go, baseline] = [contenders.npm, contenders.go, contenders.baseline].map(
     (other) => other && trialOf(other),
@@ -140,7 +145,7 @@ async function measure(
   const trials = [baseline, ours, go, npm].filter((trial) => trial !== undefined)
   try {
     const warmUpSeconds = WARM_UP_ROUNDS[scenario] * seconds
-    await comparison.run([{ name, trials }], { warmUpSeconds, hasLeadIn: true })
+    await comparison.run([{ name, trials }], { warmUpSeconds, hasLeadIn: true, settles: scenario === 'put' })
   } finally {
     await Promise.all(trials.map((trial) => trial.stop()))
   }

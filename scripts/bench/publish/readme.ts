@@ -15,6 +15,7 @@ export function withResults(readme: string, results: BenchResults): string {
   const blocks = [
     `Quorate and ${software.etcd ?? 'etcd'} ran with three nodes each, and shared one machine with their clients: ${machine}.`,
     tableOf('Operations per second', ETCD_CLIENTS, workloadHeadlines(results), ({ name }) => name),
+    "A ratio is Quorate's figure divided by etcd's. Quorate's client combines concurrent calls into one request, which helps only callers that share a client.",
     tableOf('Lower is better', ['etcd'], clusterHeadlines(results), ({ name, unit }) => `${name}, ${unit}`),
   ]
   return [readme.slice(0, start) + START, ...blocks, readme.slice(end)].join('\n\n')

@@ -15,7 +15,10 @@ function correctStore(): StoreClient {
     withLock: (_, body) => (released = released.then(body)),
     increment: async (key) => void values.set(key, String(Number(values.get(key) ?? 0) + 1)),
     get: async (key) => values.get(key),
-    put: async (_, value) => watchers.forEach((onValue) => onValue(value)),
+    async put(key, value) {
+      values.set(key, value)
+      for (const onValue of watchers) onValue(value)
+    },
     watch: async (_, onValue) => void watchers.push(onValue),
     load: async (prefix) => [...values.keys()].filter((key) => key.startsWith(prefix)).length,
     putWithLease: async (key) => void values.set(key, ''),
@@ -34,6 +37,8 @@ const skipsAChange = (store: StoreClient): Partial<StoreClient> => ({
 })
 
 test.each<[ScenarioName, number, number, (store: StoreClient) => Partial<StoreClient>, string]>([
+  ['put', 4, 4, () => ({ put: async () => {} }), 'a value: expected 0, found NaN'],
+  ['get', 4, 4, () => ({ get: async () => '7 other' }), 'a value: expected 0, found 7'],
   ['lock', 3, 3, () => ({ withLock: (_, body) => body() }), 'holders of the lock: expected 1, found 2'],
   ['counter', 3, 3, () => ({ get: async () => '2' }), 'the counter: expected 3, found 2'],
   ['fan-out', 3, 1, skipsAChange, 'delivered change 2 instead of 1'],

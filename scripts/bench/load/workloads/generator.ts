@@ -8,6 +8,8 @@ import { SCENARIOS, type RunOptions, type Scenario, type ScenarioName } from './
 export interface OpenOptions {
   readonly scenario: ScenarioName
   readonly clients: number
+  /** The number of concurrent callers that share each client; 1 by default. */
+  readonly callers?: number
   /** The leader comes first. etcd's clients use only the leader, which saves etcd the cost of forwarding. */
   readonly endpoints: readonly string[]
   /** The client and its location. The Go generator has its own. */
@@ -27,12 +29,15 @@ let scenario: Scenario
 const attempts = (): number => scenario.attempts?.() ?? 0
 
 const commands = {
-  async open({ scenario: name, clients, endpoints, library }: OpenOptions): Promise<void> {
+  async open({ scenario: name, clients, callers = 1, endpoints, library }: OpenOptions): Promise<void> {
     const connect =
       library!.name === 'quorate'
         ? await quorateClients(library!.module, endpoints)
         : etcd3Clients(library!.module, endpoints[0]!)
-    scenario = await SCENARIOS[name](Array.from({ length: clients }, connect), connect(), `${name}-${pid}`)
+    const shared = Array.from({ length: clients }, connect).flatMap((client) =>
+      Array.from({ length: callers }, () => client),
+    )
+    scenario = await SCENARIOS[name](shared, connect(), `${name}-${pid}`)
   },
 
   async run(options: RunOptions): Promise<RunResult> {

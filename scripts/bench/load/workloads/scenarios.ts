@@ -1,8 +1,13 @@
 // The workloads and their checks, for any store's client in TypeScript. go/workloads/scenarios.go has the same ones.
+import { randomBytes } from 'node:crypto'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
+import { BENCH_VALUE_BYTES } from '../requests.ts'
 import { TTL_SECONDS, type StoreClient } from './store-client.ts'
 
 export const KEYS_PER_PREFIX = 1_000
+
+/** The number of keys that puts and gets use. Each caller cycles through its own share of them. */
+const PLAIN_KEYS = 10_240
 
 /** Number of clients that start at the same time. Starting all at once makes calls time out on a slow machine. */
 const STARTING_MAX = 10
@@ -22,7 +27,10 @@ export interface Scenario {
   attempts?(): number
 }
 
-/** `key` is unique to the generator. `observer` is a further client, which writes changes and checks results. */
+/**
+ * `clients` has each client once for each of its callers. `observer` is a further client, which writes changes and
+ * checks results. `key` is unique to the generator.
+ */
 type Setup = (clients: readonly StoreClient[], observer: StoreClient, key: string) => Scenario | Promise<Scenario>
 
 function assertEqual(what: string, actual: number, expected: number): void {
@@ -53,14 +61,14 @@ async function startAll(
 }
 
 /** Each client starts its next operation when its previous one completes. */
-async function closedLoop(
-  clients: readonly StoreClient[],
+async function closedLoop<T>(
+  clients: readonly T[],
   seconds: number,
-  operation: (client: StoreClient) => Promise<unknown>,
+  operation: (client: T) => Promise<unknown>,
 ): Promise<number[]> {
   const endMs = performance.now() + seconds * 1_000
   const latenciesMs: number[] = []
-  const loop = async (client: StoreClient): Promise<void> => {
+  const loop = async (client: T): Promise<void> => {
     do latenciesMs.push(await timed(() => operation(client)))
     while (performance.now() < endMs)
   }
@@ -106,10 +114,72 @@ class Broadcast {
   }
 }
 
+/** Values are filled with parts of this text, so that a store gains nothing by compressing them. */
+const FILLER = randomBytes(1 << 20).toString('base64')
+
+/** A caller of puts or gets. Its operations are numbered, and a value starts with the number of its put. */
+class Caller {
+  readonly #client: StoreClient
+  readonly #keys: readonly string[]
+  #puts = 0
+  #gets = 0
+
+  constructor(client: StoreClient, prefix: string, callers: number) {
+    this.#client = client
+    this.#keys = Array.from({ length: PLAIN_KEYS / callers }, (_, at) => `${prefix}/${at}`)
+  }
+
+  put(): Promise<void> {
+    const number = this.#puts++
+    const filler = FILLER.slice(Math.floor(Math.random() * (FILLER.length - BENCH_VALUE_BYTES)))
+    return this.#client.put(this.#keyOf(number), `${number} `.padEnd(BENCH_VALUE_BYTES, filler))
+  }
+
+  async fill(): Promise<void> {
+    while (this.#puts < this.#keys.length) await this.put()
+  }
+
+  get(): Promise<void> {
+    return this.#expect(this.#client, this.#gets++ % this.#keys.length)
+  }
+
+  checkLastPut(observer: StoreClient): Promise<void> {
+    return this.#expect(observer, this.#puts - 1)
+  }
+
+  async #expect(client: StoreClient, number: number): Promise<void> {
+    assertEqual('a value', Number.parseInt((await client.get(this.#keyOf(number))) ?? '', 10), number)
+  }
+
+  #keyOf(number: number): string {
+    return this.#keys[number % this.#keys.length]!
+  }
+}
+
+const callersOf = (clients: readonly StoreClient[], key: string): Caller[] =>
+  clients.map((client, at) => new Caller(client, `${key}/${at}`, clients.length))
+
 const loadChecked = async (client: StoreClient, prefix: string): Promise<void> =>
   assertEqual(`keys under ${prefix}`, await client.load(prefix), KEYS_PER_PREFIX)
 
 export const SCENARIOS = {
+  put(clients, observer, key) {
+    const callers = callersOf(clients, key)
+    return {
+      run: ({ seconds }) => closedLoop(callers, seconds, (caller) => caller.put()),
+      async check() {
+        await Promise.all(callers.map((caller) => caller.checkLastPut(observer)))
+        return []
+      },
+    }
+  },
+
+  async get(clients, _, key) {
+    const callers = callersOf(clients, key)
+    await Promise.all(callers.map((caller) => caller.fill()))
+    return { run: ({ seconds }) => closedLoop(callers, seconds, (caller) => caller.get()) }
+  },
+
   lock(clients, _, key) {
     let holders = 0
     const hold = async (): Promise<void> => {

@@ -27,7 +27,8 @@ interface Metric {
 const METRICS: readonly Metric[] = [
   {
     title: 'Operations per second',
-    caption: 'Every client has its own connections, and starts its next operation when the previous one completes.',
+    caption:
+      'Every client has its own connections. Each caller starts its next operation when the previous one completes.',
     quantity: ({ result }) => result.perSecond,
     format: whole,
     appliesTo: (scenario) => scenario !== 'idle',

@@ -4,7 +4,7 @@ import { GeneratorProcess } from '../../load/generator-process.ts'
 import type { LoadResult } from '../../load/load-result.ts'
 import { keyName } from '../../load/requests.ts'
 import type { OpenOptions, WorkloadCommands } from '../../load/workloads/generator.ts'
-import { KEYS_PER_PREFIX, type ScenarioName } from '../../load/workloads/scenarios.ts'
+import { KEYS_PER_PREFIX } from '../../load/workloads/scenarios.ts'
 import { TTL_SECONDS } from '../../load/workloads/store-client.ts'
 import { connectedPorts } from '../../measure.ts'
 import { percentile } from '../../statistics.ts'
@@ -30,6 +30,8 @@ export interface Contender {
   readonly library?: OpenOptions['library']
 }
 
+export type WorkloadShape = Pick<OpenOptions, 'scenario' | 'clients' | 'callers'>
+
 export class WorkloadTrial implements Trial {
   readonly subject: Subject
   readonly generator: string
@@ -37,19 +39,17 @@ export class WorkloadTrial implements Trial {
   readonly isWrite = false
   readonly isCompiled: boolean
   readonly #contender: Contender
-  readonly #scenario: ScenarioName
-  readonly #clients: number
+  readonly #shape: WorkloadShape
   #process: GeneratorProcess<WorkloadCommands> | undefined
   /** Prefix 0 is for repeated loads. */
   #nextPrefix = 1
 
-  constructor(contender: Contender, scenario: ScenarioName, clients: number) {
+  constructor(contender: Contender, shape: WorkloadShape) {
     this.subject = contender.subject
     this.generator = contender.client
     this.isCompiled = contender.library === undefined
     this.#contender = contender
-    this.#scenario = scenario
-    this.#clients = clients
+    this.#shape = shape
   }
 
   /** After a failure, the next pass starts a new generator. */
@@ -70,13 +70,14 @@ export class WorkloadTrial implements Trial {
   async #open(endpoints: readonly string[]): Promise<GeneratorProcess<WorkloadCommands>> {
     const { program, library } = this.#contender
     const process = (this.#process = new GeneratorProcess<WorkloadCommands>(...program))
-    await process.call('open', { scenario: this.#scenario, clients: this.#clients, endpoints, library }, OPEN_MS_MAX)
+    await process.call('open', { ...this.#shape, endpoints, library }, OPEN_MS_MAX)
     return process
   }
 
   /** For idle clients, an operation is one second, and the latencies are those of a change after the measurement. */
   async #measure(process: GeneratorProcess<WorkloadCommands>, pass: Pass): Promise<LoadResult> {
-    const isIdle = this.#scenario === 'idle'
+    const { scenario, clients } = this.#shape
+    const isIdle = scenario === 'idle'
     const run = (seconds: number, prefixes: readonly string[]) =>
       process.call('run', { seconds, prefixes }, seconds * 1_000 + OVERRUN_MS_MAX)
     const repeated = [prefixName(0)]
@@ -85,13 +86,13 @@ export class WorkloadTrial implements Trial {
     const result = await run(
       // In one renewal interval, each client renews its lease once.
       isIdle && pass.onStart !== undefined ? TTL_SECONDS / 3 : pass.seconds,
-      this.#scenario === 'first-load'
+      scenario === 'first-load'
         ? Array.from({ length: firstLoadsIn(pass.seconds) }, () => prefixName(this.#nextPrefix++))
         : repeated,
     )
     pass.onEnd?.()
     const connections = connectedPorts([process.pid]).length
-    if (connections < this.#clients) throw new Error(`${this.#clients} clients had only ${connections} connections`)
+    if (connections < clients) throw new Error(`${clients} clients had only ${connections} connections`)
     const latenciesMs = [...result.latenciesMs, ...(await process.call('check', undefined, OVERRUN_MS_MAX))]
     const operations = isIdle ? result.seconds : result.latenciesMs.length
     return {

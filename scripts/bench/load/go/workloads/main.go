@@ -18,6 +18,7 @@ import (
 type argument struct {
 	Scenario  string
 	Clients   int
+	Callers   int
 	Endpoints []string
 	Seconds   float64
 	Prefixes  []string
@@ -72,6 +73,9 @@ func open(options argument) scenario {
 	clients := make([]*clientv3.Client, options.Clients)
 	for at := range clients {
 		clients[at] = connect()
+	}
+	for caller := 1; caller < options.Callers; caller++ {
+		clients = append(clients, clients[:options.Clients]...)
 	}
 	return scenarios[options.Scenario](clients, connect(), fmt.Sprintf("%s-%d", options.Scenario, os.Getpid()))
 }

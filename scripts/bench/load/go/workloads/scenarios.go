@@ -3,10 +3,13 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
+	"math/rand"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +21,8 @@ import (
 const (
 	ttlSeconds    = 15
 	keysPerPrefix = 1000
+	plainKeys     = 10240
+	valueBytes    = 128
 )
 
 // The benchmark limits the duration of each command.
@@ -33,12 +38,35 @@ type scenario struct {
 }
 
 var scenarios = map[string]func(clients []*clientv3.Client, observer *clientv3.Client, key string) scenario{
+	"put":           puts,
+	"get":           gets,
 	"lock":          lock,
 	"counter":       counter,
 	"fan-out":       fanOut,
 	"repeated-load": repeatedLoad,
 	"first-load":    firstLoad,
 	"idle":          idle,
+}
+
+func puts(clients []*clientv3.Client, observer *clientv3.Client, key string) scenario {
+	callers := callersOf(clients, key)
+	return scenario{
+		run: closedLoop(len(callers), func(at int, _ argument) { callers[at].put() }),
+		check: func() []float64 {
+			concurrently(len(callers), func(at int) { callers[at].expect(observer, callers[at].puts-1) })
+			return []float64{}
+		},
+	}
+}
+
+func gets(clients []*clientv3.Client, _ *clientv3.Client, key string) scenario {
+	callers := callersOf(clients, key)
+	concurrently(len(callers), func(at int) {
+		for range callers[at].keys {
+			callers[at].put()
+		}
+	})
+	return scenario{run: closedLoop(len(callers), func(at int, _ argument) { callers[at].get() })}
 }
 
 // Each client keeps one session, and therefore one lease, for all of its acquisitions.
@@ -122,6 +150,49 @@ func idle(clients []*clientv3.Client, observer *clientv3.Client, key string) sce
 			return changes.send()
 		},
 	}
+}
+
+// Values are filled with parts of this text, so that a store gains nothing by compressing them.
+var filler = func() string {
+	bytes := make([]byte, 1<<20)
+	rand.Read(bytes)
+	return base64.StdEncoding.EncodeToString(bytes)
+}()
+
+// A caller of puts or gets. Its operations are numbered, and a value starts with the number of its put.
+type caller struct {
+	client     *clientv3.Client
+	keys       []string
+	puts, gets int
+}
+
+func callersOf(clients []*clientv3.Client, key string) []caller {
+	callers := make([]caller, len(clients))
+	for at, client := range clients {
+		callers[at].client = client
+		for index := 0; index < plainKeys/len(clients); index++ {
+			callers[at].keys = append(callers[at].keys, fmt.Sprintf("%s/%d/%d", key, at, index))
+		}
+	}
+	return callers
+}
+
+func (c *caller) put() {
+	head := strconv.Itoa(c.puts) + " "
+	put(c.client, c.keys[c.puts%len(c.keys)], head+filler[rand.Intn(len(filler)-valueBytes):][:valueBytes-len(head)])
+	c.puts++
+}
+
+func (c *caller) get() {
+	c.expect(c.client, c.gets%len(c.keys))
+	c.gets++
+}
+
+func (c *caller) expect(client *clientv3.Client, expected int) {
+	response, err := client.Get(ctx, c.keys[expected%len(c.keys)])
+	must(err)
+	head, _, _ := strings.Cut(string(response.Kvs[0].Value), " ")
+	assertEqual("a value", number(head), expected)
 }
 
 // Writes consecutive numbers to a key, and checks that each subscriber receives all of them in order.
