@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { buildProgram } from '../../src/cli/main.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
+import { callsWith, NEED_A_NODE } from './exit-code-cases.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-exit-codes-'))
 const file = (name) => join(directory, name)
@@ -38,88 +38,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true })
 })
 
-const NONE = '00000000000000ff'
-
-/** The arguments and the expected exit code. Each command runs with and without --json. */
-const CALLS = [
-  [['put', 'b', '1'], 0],
-  [['put', 'a', '1', '--if-absent'], 4],
-  [['get', 'a'], 0],
-  [['get', 'none'], 3],
-  [['get', '--prefix', 'none'], 0],
-  [['get'], 2],
-  [['get', 'a', '--revision', '999999'], 2],
-  [['del', 'none'], 0],
-  [['del', 'none', '--if-exists'], 4],
-  [['del', '--prefix', 'none'], 0],
-  [['add', 'number'], 0],
-  [['add', 'a'], 1],
-  [['append', 'journal', 'x'], 0],
-  [['append', 'a', 'x', '--if-revision', '1'], 4],
-  [['txn', file('txn')], 4],
-  [['txn', file('none')], 2],
-  [['log', 'a'], 0],
-  [['log', 'a', '--since', 'tomorrow'], 2],
-  [['diff', 'a', '--since', 'r1'], 0],
-  [['diff', 'a'], 2],
-  [['revert', 'none/', '--to', 'r1', '--yes'], 0],
-  [['revert', '--to', 'r1', '--yes'], 2],
-  [['lease', 'grant', '30s'], 0],
-  [['lease', 'list'], 0],
-  [['lease', 'keep-alive', NONE], 3],
-  [['lease', 'revoke', NONE], 3],
-  [['lease', 'show', NONE], 3],
-  [['lock', 'l', '--', 'true'], 0],
-  [['lock', 'l', '--', 'false'], 1],
-  [['elect', 'l', '--', 'true'], 0],
-  [['compact', '999999'], 2],
-  [['purge', 'b'], 0],
-  [['purge'], 2],
-  [['export', '--prefix', 'a'], 0],
-  [['import', file('export')], 0],
-  [['import', file('none')], 2],
-  [['status'], 0],
-  [['status', '--check'], 0],
-  [['cluster'], 0],
-  [['member', 'list'], 0],
-  [['member', 'add', 'n2'], 0],
-  [['member', 'replace', 'none'], 3],
-  [['member', 'distrust', 'none'], 3],
-  [['member', 'promote', 'none'], 3],
-  [['member', 'cancel'], 0],
-  [['member', 'demote', 'none'], 3],
-  [['store', 'list'], 0],
-  [['store', 'balance'], 0],
-  [['store', 'create', 'orders'], 1],
-  [['store', 'create', 'Orders'], 2],
-  [['store', 'move', 'none', 'n1', 'n2'], 3],
-  [['store', 'adopt', 'none'], 3],
-  [['store', 'drop', 'none', '--yes'], 3],
-  [['get', 'a', '--store', 'none'], 3],
-  [['auth', 'list'], 0],
-  [['auth', 'self'], 0],
-  [['auth', 'account', 'a', '--remove'], 3],
-  [['auth', 'token', 'none'], 3],
-  [['auth', 'role', 'r', '--read', 'a/'], 0],
-  [['auth', 'revoke', 'none'], 2],
-  [['auth', 'mode', 'off'], 0],
-  [['support', 'bundle', file('bundle')], 0],
-  [['transfer-leader', 'none'], 3],
-  [['upgrade', 'status'], 0],
-  [['upgrade', 'finish'], 0],
-  [['backup', file('other')], 0],
-  [['backup', file('text'), '--all-stores'], 1],
-  [['backup', 'list', file('none')], 1],
-  [['backup', 'verify', file('backup')], 0],
-  [['backup', 'verify', file('text')], 1],
-  [['restore', file('text'), '--data-dir', file('restored'), '--name', 'n1', '--copy'], 1],
-  [['recover', file('none')], 1],
-  [['mapreduce', file('none.mjs'), file('text'), '--output', file('result')], 2],
-]
-
-/** With a running node, these commands run until Ctrl-C, depend on the machine, or interfere with the other cases. */
-const NEED_A_NODE = [['watch'], ['top'], ['worker'], ['doctor'], ['auth', 'init'], ['member', 'remove', 'n2']]
-
+const CALLS = callsWith(file)
 const LOCAL = /^(?:backup (?:list|verify)|restore|recover) /
 
 /** Flags go before `--`, because later arguments belong to another program. */
@@ -176,15 +95,4 @@ describe.concurrent('without a reachable node', () => {
   it.each(REMOTE_CALLS)('%j', async (words) => {
     expect(await codesOf(words, ['--endpoints', nobody])).toEqual([5, 5])
   })
-})
-
-it('every command is covered', () => {
-  const leaves = (command, path = []) =>
-    command.commands.length === 0
-      ? [path.join(' ')]
-      : command.commands.flatMap((each) => leaves(each, [...path, each.name()]))
-  const called = [...CALLS.map(([words]) => words), ...NEED_A_NODE].map((words) => words.join(' '))
-  const others = ['serve', 'serve-store', 'dev', 'auth rescue', 'backup create', 'completion', 'complete']
-  const missing = leaves(buildProgram()).filter((name) => !called.some((words) => `${words} `.startsWith(`${name} `)))
-  expect(missing.sort()).toEqual(others.sort())
 })

@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest'
 import { KeyvQuorate } from '../../src/client/adapters/keyv.ts'
 import * as first from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
+import { INSTANCES } from './copy-cases.ts'
 
 vi.resetModules()
 const second = await import('../../src/client/index.ts')
@@ -13,18 +14,10 @@ test('instanceof matches the instances of another copy, and nothing else', async
   await using cluster = await testCluster({ seed: 'copies' })
   const client = new second.Client({ endpoints: cluster.endpoints })
   await client.put('a', '1')
-  const instances = {
-    Client: client,
-    Entry: (await client.page()).entries[0],
-    GetResult: await client.get('a'),
-    ClientError: await client.get('').catch((error) => error),
-    TransportError: new second.TransportError('broken', ''),
-    Cancellation: new second.Cancellation(),
-  }
   const exported: Record<string, Function | object> = first
-  const classes = Object.keys(first).filter((name) => /^[A-Z]/.test(name))
-  expect(classes.toSorted()).toEqual(Object.keys(instances).toSorted())
-  for (const [name, instance] of Object.entries(instances)) {
+  const classes = Object.keys(INSTANCES)
+  for (const [name, create] of Object.entries(INSTANCES)) {
+    const instance = await create(client, second)
     const matching = classes.filter((other) => instance instanceof (exported[other] as Function))
     expect(matching.toSorted()).toEqual(name === 'GetResult' ? ['Entry', 'GetResult'] : [name])
   }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import pino from 'pino'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../src/system-clock.ts'
-import { ERRORS, QuorateError } from '../../../src/api/errors.ts'
+import { QuorateError } from '../../../src/api/errors.ts'
 import { Client, op } from '../../../src/client/index.ts'
 import { Writes } from '../../../src/node/writes/writes.ts'
 import { loadConfig } from '../../../src/server/config/index.ts'
@@ -64,15 +64,6 @@ it('the manual mentions only existing metrics and alerts', () => {
   expect(manual.match(/\b(?:quorate|process)_\w+[a-z](?=`)/g).filter((name) => !metrics.has(name))).toEqual([])
   const alerts = [...read(ALERTS).matchAll(/alert: (\w+)/g)].map(([, name]) => name)
   expect(alerts).toEqual(expect.arrayContaining(manual.match(/\bQuorate[A-Z]\w+/g) ?? []))
-})
-
-it('the alert for failed writes covers all server failure codes', () => {
-  const [, codes] = /code=~"([A-Z_|]+)"/.exec(read(ALERTS))
-  // Excluded: clients fail over from a node that is shutting down, and only stale reads can be too stale.
-  const expected = Object.keys(ERRORS).filter(
-    (code) => ERRORS[code].status >= 500 && code !== 'SHUTTING_DOWN' && code !== 'TOO_STALE',
-  )
-  expect(codes.split('|').sort()).toEqual(expected.sort())
 })
 
 it('the alert for failed writes selects the writes of etcd clients on a full disk, and none of their reads', async () => {

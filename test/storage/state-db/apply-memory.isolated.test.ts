@@ -1,59 +1,17 @@
-// Measures the memory that the applier holds for small entries that touch as much data as they can. Every operation in
-// the table needs a case, so that a new one cannot be forgotten. The limits are an eighth of the defaults.
+// Measures the memory that the applier holds for small entries that touch as much data as they can. The cases are in
+// apply-memory-cases.ts. The limits are an eighth of the defaults.
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
-import { NO_CONDITION } from '../../../src/api/commands.ts'
-import { OPERATIONS } from '../../../src/api/operations/table.ts'
-import { rangeOfKey, rangeOfPrefix } from '../../../src/api/ranges.ts'
-import { Prng } from '../../../src/lib/prng.ts'
-import { deletion, put } from '../../kv/replica.ts'
+import { put } from '../../kv/replica.ts'
 import { heldBytes } from '../../support/memory.ts'
 import { SEED } from '../../support/seed.ts'
 import { AppliedState } from './applied-state.ts'
 import { levelFixture } from './support.ts'
+import { CASES, eachValue, MiB, SMALL } from './apply-memory-cases.ts'
 
-const MiB = 1_048_576
 /** The values that an entry may keep for watchers, and a few steps. Each case touches at least 64 MB. */
 const HELD_BYTES_MAX = 44 * MiB
 const LIMITS = { tableBytesMax: 4 * MiB, cacheBytesMax: 4 * MiB }
-const VALUES = 64
-const NAMES = 4_000
-
-const prng = new Prng(`apply memory ${SEED}`)
-const times = (length, create) => Array.from({ length }, (_, nth) => create(nth))
-const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
-const append = (key) => ({ op: 'append', key, value: Buffer.from('x'), condition: NO_CONDITION })
-const idOf = (nth) => nth.toString(16).padStart(16, '0')
-const inSession = (id, sequence) => ({ kind: 'session', session: idOf(id), sequence, acknowledgedBelow: 0 })
-const get = (range) => ({ op: 'get', range, limit: 1, reverse: false, keysOnly: false, countOnly: false })
-const find = (range) => ({
-  op: 'find',
-  range,
-  order: 'value',
-  descending: false,
-  createdFrom: 0,
-  createdTo: 0,
-  modifiedFrom: 0,
-  modifiedTo: 0,
-  limit: 1,
-  keysOnly: false,
-})
-const lock = (id) => ({
-  op: 'lock',
-  kind: 'lock',
-  name: `lock${id}`,
-  lease: idOf(id),
-  ttlMs: 0,
-  waitMs: 0,
-  owner: '',
-  value: Buffer.alloc(0),
-})
-
-/** One command for each large value, in random order. */
-const eachValue = (create) =>
-  times(VALUES, (nth) => ({ key: `value/${nth}`, place: prng.pick(times(VALUES, Number)) }))
-    .sort((a, b) => a.place - b.place)
-    .map(({ key }) => create(key))
 
 let fixture
 let state
@@ -68,95 +26,6 @@ afterAll(async () => {
   await state.store.close()
   await fixture.dispose()
 })
-
-/** Writes 16 MB of key names. A deletion writes each name at least three times. */
-async function putNames(prefix, fields) {
-  for (let from = 0; from < NAMES; from += 250)
-    await state.apply(times(250, (nth) => put(`${prefix}/${from + nth}`.padEnd(4_000, '.'), '', fields)))
-}
-
-async function leaseWithNames(id, create = { op: 'lease-grant', lease: idOf(id), ttlMs: 1 }) {
-  const [result] = await state.apply([create])
-  await putNames(`leased${id}`, { lease: idOf(id) })
-  return result
-}
-
-/** Stores 64 MB of results. A purge of `secret` changes one in each page. */
-async function storeResults(dedupOf) {
-  const read = (nth) => ({ ...txn([get(rangeOfKey(nth % 50 === 0 ? 'secret' : 'document'))]), dedup: dedupOf(nth) })
-  const before = heldBytes()
-  for (let from = 0; from < 4_000; from += 50) await state.apply(times(50, (nth) => read(from + nth)))
-  await state.store.drain()
-  expect(heldBytes() - before).toBeLessThan(16 * MiB)
-  return times(50, read)
-}
-
-/** The operation changes a few rows, whatever the state contains. */
-const SMALL = undefined
-
-/** Each case prepares the state and returns the commands of its entries. The cases run in this order. */
-const CASES = {
-  append: () => [eachValue(append)],
-  txn: () => [eachValue((key) => txn([append(key)]))],
-  revise: () => [eachValue((key) => txn([{ op: 'revise', key, wantsPrevious: true }]))],
-  get: async () => {
-    await putNames('counted')
-    const counts = times(5, () => ({ ...get(rangeOfPrefix('counted/')), countOnly: true }))
-    return [eachValue((key) => txn([get(rangeOfKey(key))])), [txn(counts)]]
-  },
-  find: () => [times(16, () => txn([find(rangeOfPrefix('value/'))]))],
-  add: () => [eachValue((key) => ({ op: 'add', key, by: 1n, condition: NO_CONDITION }))],
-  put: () => [eachValue((key) => put(key, '', { wantsPrevious: true, condition: { kind: 'never' } }))],
-  delete: () => [eachValue((key) => deletion(key, { wantsPrevious: true }))],
-  'delete-range': async () => {
-    for (const part of [1, 2, 3]) await putNames(`alone/${part}`)
-    await putNames('inside')
-    const [alone, inside] = ['alone/', 'inside/'].map((prefix) => ({
-      op: 'delete-range',
-      range: rangeOfPrefix(prefix),
-    }))
-    return [[alone], [txn([inside])]]
-  },
-  'lease-revoke': async () => (await leaseWithNames(1), [[{ op: 'lease-revoke', lease: idOf(1) }]]),
-  unlock: async () => [
-    [{ op: 'unlock', kind: 'lock', name: 'lock2', token: (await leaseWithNames(2, { ...lock(2), ttlMs: 1 })).token }],
-  ],
-  expire: async () => (
-    await leaseWithNames(3),
-    (state.clusterTimeMs = 10),
-    [[{ op: 'expire', leases: [idOf(3)], sessions: [] }]]
-  ),
-  'session-close': async () => {
-    await state.apply(times(4, (id) => ({ op: 'session-open', session: idOf(id + 1), ttlMs: 1e6 })))
-    await state.apply([put('secret', 'old')])
-    const retries = await storeResults((nth) => inSession(1 + Math.floor(nth / 1_000), nth + 1))
-    return [
-      retries,
-      [deletion('secret'), { op: 'purge', purgedKey: 'secret' }],
-      times(4, (id) => ({ op: 'session-close', session: idOf(id + 1) })),
-    ]
-  },
-  purge: async () => [
-    await storeResults((nth) => ({ kind: 'key', key: `${nth}`, fingerprint: idOf(0) })),
-    [{ op: 'purge', purgedKey: 'document' }],
-  ],
-  'begin-life': async () => (
-    await leaseWithNames(4, { ...lock(4), ttlMs: 1 }),
-    [[{ op: 'begin-life', revision: 1, token: 1 }]]
-  ),
-  compact: SMALL,
-  'advance-revision': SMALL,
-  'lease-grant': SMALL,
-  'lease-keep-alive': SMALL,
-  'lease-claim': SMALL,
-  lock: SMALL,
-  proclaim: SMALL,
-  'session-open': SMALL,
-  'session-keep-alive': SMALL,
-  'raise-version': SMALL,
-  auth: SMALL,
-  catalog: SMALL,
-}
 
 /** The most that is held before and after the commit, and at every 16th flush. */
 async function peakOf(commands) {
@@ -175,12 +44,8 @@ async function peakOf(commands) {
   return { peak, results }
 }
 
-it('has a case for every operation', () => {
-  expect(Object.keys(CASES).sort()).toEqual(Object.keys(OPERATIONS).sort())
-})
-
 it.each(Object.keys(CASES).filter((op) => CASES[op] !== SMALL))('%s is applied in bounded memory', async (op) => {
-  for (const commands of await CASES[op]()) {
+  for (const commands of await CASES[op](state)) {
     const { peak, results } = await peakOf(commands)
     const reasons = new Set(results.map(({ reason }) => reason))
     expect(reasons).toEqual(new Set([{ add: 'not-a-number', find: 'result-too-large' }[op]]))

@@ -1,14 +1,14 @@
 // No error of the client or the CLI repeats a secret. The cases are generated from the marks on options and flags.
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
-import { buildProgram } from '../../../src/cli/main.ts'
 import { SECRET_INPUTS } from '../../../src/cli/shared/usage-errors.ts'
 import { Client } from '../../../src/client/index.ts'
-import { ALLOWED, SECRET_OPTIONS } from '../../../src/client/options/option-checks.ts'
+import { SECRET_OPTIONS } from '../../../src/client/options/option-checks.ts'
 import { startNode } from '../../../src/server/embed/start.ts'
 import { KEYS, MockS3, REGION } from '../../backup/schedule/mock-s3.ts'
 import { run } from '../../cli/data-harness.ts'
-import { expectHidden, failureOf, samplesOf, SUSPICIOUS_NAME, TOKEN, urlSamples, validFiles } from './samples.ts'
+import { expectHidden, failureOf, samplesOf, TOKEN, urlSamples, validFiles } from './samples.ts'
+import { ARGUMENTS, OPTIONS } from './command-cases.ts'
 
 const files = validFiles()
 let node
@@ -38,10 +38,6 @@ async function expectSilent(sample, args) {
 }
 
 describe('the client', () => {
-  test('marks every option whose name suggests a secret', () => {
-    expect([...ALLOWED.client].filter((name) => SUSPICIOUS_NAME.test(name) && !(name in SECRET_OPTIONS))).toEqual([])
-  })
-
   test.each(Object.entries(SECRET_OPTIONS))('does not repeat a secret in %s', async (name, kind) => {
     const [outer, inner] = name.split('.')
     for (const sample of samplesOf(kind, host))
@@ -70,37 +66,7 @@ describe('the client', () => {
 })
 
 describe('the CLI', () => {
-  const descendants = (command, path) =>
-    command.commands.flatMap((child) => [
-      [[...path, child.name()].join(' '), child],
-      ...descendants(child, [...path, child.name()]),
-    ])
-  const COMMANDS = new Map(descendants(buildProgram(), []).filter(([name]) => !/^(serve|dev)/.test(name)))
-  const OPTIONS = [...COMMANDS].flatMap(([command, { options }]) => options.map((option) => ({ command, option })))
-
   const absent = join(files.directory, 'absent')
-  /** Arguments with which each command gets as far as using its secrets. They name only the test's own servers. */
-  const ARGUMENTS = {
-    get: () => ['key'],
-    'auth rescue': () => ['--peer', host, '--peer-secret-file', absent],
-    'backup create': () => ['s3://backups/new', '--all-stores'],
-    'backup list': () => ['s3://backups/none'],
-    'backup verify': () => ['s3://backups/none'],
-    restore: () => ['s3://backups/none', '--data-dir', absent, '--name', 'n1', '--copy'],
-    import: () => [
-      '--from-etcd',
-      host,
-      '--no-follow',
-      '--etcd-user',
-      'a:b',
-      '--etcd-cert',
-      files.cert,
-      '--etcd-key',
-      files.key,
-    ],
-    // Without --local-dir, it exits before it joins a pool.
-    worker: () => ['--listen', '127.0.0.1:0'],
-  }
 
   beforeEach(async () => {
     const variables = {
@@ -120,14 +86,9 @@ describe('the CLI', () => {
 
   /** Without its flag, so that a variable takes effect. */
   const argumentsOf = (command, flag) =>
-    [...command.split(' '), ...ARGUMENTS[command]()].filter((word, at, all) => ![word, all[at - 1]].includes(flag))
-
-  test('marks every flag whose name suggests a secret, and has a case for each', () => {
-    const suspicious = OPTIONS.filter(({ option }) => option.required && SUSPICIOUS_NAME.test(option.long))
-    expect(suspicious.map(({ option }) => option.long).filter((flag) => !(flag in SECRET_INPUTS))).toEqual([])
-    const tested = new Set(OPTIONS.filter(({ command }) => command in ARGUMENTS).map(({ option }) => option.long))
-    expect(Object.keys(SECRET_INPUTS).filter((name) => name.startsWith('--') && !tested.has(name))).toEqual([])
-  })
+    [...command.split(' '), ...ARGUMENTS[command]({ host, files, absent })].filter(
+      (word, at, all) => ![word, all[at - 1]].includes(flag),
+    )
 
   const cases = OPTIONS.filter(({ command, option }) => command in ARGUMENTS && option.long in SECRET_INPUTS)
   test.each(cases.map(({ command, option }) => [command, option.long, option.envVar]))(

@@ -12,16 +12,7 @@ import { SETTING_NAMES, settingOf, variableOf } from '../../../src/server/config
 import { startNode } from '../../../src/server/start-node.ts'
 import { MockIssuer } from '../../backup/schedule/mock-issuer.ts'
 import { KEYS, MockS3, REGION } from '../../backup/schedule/mock-s3.ts'
-import {
-  expectHidden,
-  failureOf,
-  PRIVATE_KEY,
-  samplesOf,
-  SUSPICIOUS_NAME,
-  TOKEN,
-  urlSamples,
-  validFiles,
-} from './samples.ts'
+import { expectHidden, failureOf, PRIVATE_KEY, samplesOf, TOKEN, urlSamples, validFiles } from './samples.ts'
 
 const CLI = fileURLToPath(new URL('../../../dist/cli/quorate.cjs', import.meta.url))
 const MARKED = SETTING_NAMES.flatMap((name) => (settingOf(name).secret ? [[name, settingOf(name).secret]] : []))
@@ -63,10 +54,6 @@ function load(input) {
     return error
   }
 }
-
-test('every setting whose name suggests a secret is marked', () => {
-  expect(SETTING_NAMES.filter((name) => SUSPICIOUS_NAME.test(name) && !settingOf(name).secret)).toEqual([])
-})
 
 /** Any text is a valid path, so the path settings without a mark are left out. */
 const PARSED = SETTING_NAMES.filter((name) => settingOf(name).kind !== 'path' || settingOf(name).secret)

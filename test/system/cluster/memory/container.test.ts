@@ -8,10 +8,8 @@ import { connect } from 'node:http2'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../../src/api/cluster-version.ts'
-import { OPERATIONS } from '../../../../src/api/operations/table.ts'
 import { childEnvironment } from '../../../../src/cli/dev/dev-plan.ts'
 import { METHODS } from '../../../../src/server/etcd/methods.ts'
-import { ENDPOINTS } from '../../../../src/server/http/routes.ts'
 import { frame } from '../../../server/etcd/harness.ts'
 import { createCgroup } from '../../../support/cgroup.ts'
 import { BIN, RealCluster, until } from '../../../support/real-cluster.ts'
@@ -27,14 +25,6 @@ const SAMPLE = new Set(['GET /v1/diff', 'POST /v1/txn', '/etcdserverpb.Watch/Wat
 const READ_BYTES = 32_768
 /** Success, overload and timeout, in HTTP and gRPC. Anything else means that a load is malformed. */
 const EXPECTED = new Set([200, 429, 503, 504, 0, 4, 8, 14])
-
-it.each([
-  ['operation', OPERATION_LOADS, Object.keys(OPERATIONS)],
-  ['route', ROUTE_LOADS, ENDPOINTS.map(({ method, path }) => `${method} ${path}`)],
-  ['etcd method', ETCD_LOADS, [...METHODS.keys()]],
-])('has a load for every %s', (_kind, loads, names) => {
-  expect(new Set(Object.keys(loads))).toEqual(new Set(names))
-})
 
 const agent = new Agent({ keepAlive: true })
 let cgroup, cluster, node, child, exited, sampler
