@@ -2,7 +2,7 @@
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { KeyFilter } from '../../../src/storage/state-db/cache/key-filter.ts'
-import { hashOf } from '../../../src/storage/state-db/cache/key-index.ts'
+import { hashOf } from '../../../src/storage/state-db/cache/offset-table.ts'
 
 function filterOf(bytes: number, keys: readonly string[]): KeyFilter {
   const filter = new KeyFilter(bytes)

@@ -1,10 +1,11 @@
-// Maps keys to cache entries. It is a hash table with open addressing and linear probing, stored outside the JavaScript
-// heap. A Map of strings would take three times the memory, and the garbage collector would visit every string.
+// Maps keys to the offsets of their cache entries. It is a hash table with open addressing and linear probing, stored
+// outside the JavaScript heap. A Map of strings would take three times the memory, and the garbage collector would
+// visit every string.
 import type { KeyString } from '../../../lib/bytes.ts'
 import { scramble } from '../../../lib/hash.ts'
 
-/** The indexed entries, addressed by offset. An offset is a multiple of {@link ENTRY_ALIGNMENT} below 2^31 - 8. */
-export interface IndexedEntries {
+/** The cache entries, addressed by offset. An offset is a multiple of {@link ENTRY_ALIGNMENT} below 2^31 - 8. */
+export interface HashedEntries {
   hashAt(offset: number): number
   isKeyAt(offset: number, key: KeyString | NameBytes): boolean
 }
@@ -28,7 +29,7 @@ const LOAD_MAX = 3 / 4
 
 /**
  * Initial number of slots. A small table keeps the slots of a few keys in the CPU cache; spreading them over the final
- * size costs about 5% more CPU time per put. The index grows once, which takes milliseconds.
+ * size costs about 5% more CPU time per put. The table grows once, which takes milliseconds.
  */
 const INITIAL_SLOTS = 64 * 1024
 
@@ -65,19 +66,19 @@ function mixed(hash: number, word: number): number {
   return (Math.imul((h << 13) | (h >>> 19), 5) + 0xe6546b64) | 0
 }
 
-export class KeyIndex {
-  readonly #entries: IndexedEntries
+export class OffsetTable {
+  readonly #entries: HashedEntries
   readonly #slotsMax: number
   #slots: Int32Array
   #count = 0
 
-  constructor(slotsMax: number, entries: IndexedEntries) {
+  constructor(slotsMax: number, entries: HashedEntries) {
     this.#slotsMax = slotsMax
     this.#slots = new Int32Array(Math.min(slotsMax, INITIAL_SLOTS))
     this.#entries = entries
   }
 
-  /** Returns the final size of the index, even before it has grown. */
+  /** Returns the final size of the table, even before it has grown. */
   get sizeBytes(): number {
     return this.#slotsMax * Int32Array.BYTES_PER_ELEMENT
   }
@@ -97,7 +98,7 @@ export class KeyIndex {
     }
   }
 
-  /** The key must not be in the index, and the index must not be full. */
+  /** The key must not be in the table, and the table must not be full. */
   add(offset: number, hash: number): void {
     if (this.#count >= this.#slots.length * LOAD_MAX && this.#slots.length < this.#slotsMax) this.#grow()
     let slot = this.#home(hash)
@@ -108,7 +109,7 @@ export class KeyIndex {
   }
 
   /**
-   * Returns the slot of the entry at `offset`, or undefined if the index does not refer to it. The index may refer to a
+   * Returns the slot of the entry at `offset`, or undefined if the table does not refer to it. The table may refer to a
    * newer entry with the same key.
    */
   slotOf(offset: number, hash = this.#entries.hashAt(offset)): number | undefined {

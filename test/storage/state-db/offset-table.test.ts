@@ -1,7 +1,7 @@
-// Tests that the cache index finds exactly the keys that were added and not deleted, despite hash collisions.
+// Tests that the offset table finds exactly the keys that were added and not deleted, despite hash collisions.
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { hashOf, hashOfBytes, KeyIndex, ENTRY_ALIGNMENT } from '../../../src/storage/state-db/cache/key-index.ts'
+import { hashOf, hashOfBytes, OffsetTable, ENTRY_ALIGNMENT } from '../../../src/storage/state-db/cache/offset-table.ts'
 
 const SLOTS = 15
 const FULL = 12
@@ -9,7 +9,7 @@ const FULL = 12
 /** Keys by offset. The first character determines the hash, so many keys collide, and one hash is negative. */
 class Shelf {
   readonly keys = new Map<number, string>()
-  readonly index = new KeyIndex(SLOTS, {
+  readonly table = new OffsetTable(SLOTS, {
     hashAt: (place) => this.hashOf(this.keys.get(place)!),
     isKeyAt: (place, key) => this.keys.get(place) === key,
   })
@@ -19,7 +19,7 @@ class Shelf {
   }
 
   find(key: string): number | undefined {
-    return this.index.find(key, this.hashOf(key))
+    return this.table.find(key, this.hashOf(key))
   }
 }
 
@@ -29,7 +29,7 @@ const operation = fc.record({
   place: fc.nat({ max: 50 }).map((nth) => nth * ENTRY_ALIGNMENT),
 })
 
-describe('the key index', () => {
+describe('the offset table', () => {
   it('finds each added key at its latest offset, and nothing else', () => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 200 }), (steps) => {
@@ -38,24 +38,24 @@ describe('the key index', () => {
         for (const { kind, key, place } of steps) {
           const known = model.get(key)
           const isFree = !shelf.keys.has(place)
-          if (kind === 'add' && known === undefined && isFree && !shelf.index.isFull) {
+          if (kind === 'add' && known === undefined && isFree && !shelf.table.isFull) {
             shelf.keys.set(place, key)
-            shelf.index.add(place, shelf.hashOf(key))
+            shelf.table.add(place, shelf.hashOf(key))
             model.set(key, place)
           } else if (kind === 'move' && known !== undefined && isFree) {
-            shelf.index.move(shelf.index.slotOf(known)!, place)
+            shelf.table.move(shelf.table.slotOf(known)!, place)
             shelf.keys.set(place, key)
             shelf.keys.delete(known)
             model.set(key, place)
           } else if (kind === 'delete' && known !== undefined) {
-            shelf.index.delete(shelf.index.slotOf(known)!)
+            shelf.table.delete(shelf.table.slotOf(known)!)
             shelf.keys.delete(known)
             model.delete(key)
           }
           for (const [other, at] of model) expect([other, shelf.find(other)]).toEqual([other, at])
           expect(shelf.find('never')).toBeUndefined()
           if (known === undefined) expect(shelf.find(key)).toBe(model.get(key))
-          expect(shelf.index.isFull).toBe(model.size >= FULL)
+          expect(shelf.table.isFull).toBe(model.size >= FULL)
         }
       }),
       { numRuns: 500 },
@@ -65,25 +65,25 @@ describe('the key index', () => {
   it('has no slot for an entry that another entry replaced', () => {
     const shelf = new Shelf()
     shelf.keys.set(24, 'a').set(32, 'a')
-    shelf.index.add(24, shelf.hashOf('a'))
-    expect(shelf.index.slotOf(32)).toBeUndefined()
-    const slot = shelf.index.slotOf(24)!
-    shelf.index.delete(slot)
+    shelf.table.add(24, shelf.hashOf('a'))
+    expect(shelf.table.slotOf(32)).toBeUndefined()
+    const slot = shelf.table.slotOf(24)!
+    shelf.table.delete(slot)
     expect(shelf.find('a')).toBeUndefined()
-    shelf.index.add(32, shelf.hashOf('a'))
-    expect([shelf.index.slotOf(24), shelf.index.slotOf(32)]).toEqual([undefined, slot])
+    shelf.table.add(32, shelf.hashOf('a'))
+    expect([shelf.table.slotOf(24), shelf.table.slotOf(32)]).toEqual([undefined, slot])
   })
 
   it('keeps all entries when it grows', () => {
     const keys = Array.from({ length: 60_000 }, (_, nth) => `key-${nth}`)
-    const index = new KeyIndex(100_000, {
+    const table = new OffsetTable(100_000, {
       hashAt: (place) => hashOf(keys[place / ENTRY_ALIGNMENT]!),
       isKeyAt: (place, key) => keys[place / ENTRY_ALIGNMENT] === key,
     })
-    for (const [nth, key] of keys.entries()) index.add(nth * ENTRY_ALIGNMENT, hashOf(key))
-    expect(keys.findIndex((key, nth) => index.find(key, hashOf(key)) !== nth * ENTRY_ALIGNMENT)).toBe(-1)
-    expect(index.find('key-60000', hashOf('key-60000'))).toBeUndefined()
-    expect(index.isFull).toBe(false)
+    for (const [nth, key] of keys.entries()) table.add(nth * ENTRY_ALIGNMENT, hashOf(key))
+    expect(keys.findIndex((key, nth) => table.find(key, hashOf(key)) !== nth * ENTRY_ALIGNMENT)).toBe(-1)
+    expect(table.find('key-60000', hashOf('key-60000'))).toBeUndefined()
+    expect(table.isFull).toBe(false)
   })
 
   it('hashes strings and bytes identically, at any length and offset', () => {
