@@ -227,6 +227,7 @@ export class Member {
       conduct,
       situations,
       world,
+      disk: this.disk,
       name: this.name,
       isOldRelease: this.hasOldRelease,
       tableBytesMax: swarm.node.tableBytesMax,

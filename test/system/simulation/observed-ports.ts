@@ -1,7 +1,9 @@
 // Wraps the ports of a simulated node, to report each call to the observer and to count situations.
 import type { Logger, RaftStorage, StateStorage, StateStore, TimeStore } from '../../../src/node/ports.ts'
 import type { EntryId } from '../../../src/raft/index.ts'
+import type { Disk } from './disk.ts'
 import type { Host } from './host.ts'
+import { IndexChecker } from './index-checker.ts'
 import type { RaftRules } from './raft-rules.ts'
 import type { Observer } from './observer.ts'
 import { checkKnown } from './older-release.ts'
@@ -10,9 +12,12 @@ import type { World } from './world.ts'
 
 /** More than all clients can write at once, as the table counts it. */
 const ENTRY_BYTES_MAX = 256 * 1024
+/** The pointer index is checked once in this many log entries. Members take turns. */
+const INDEX_CHECK_INTERVAL = 4
 
 export interface Watch {
   readonly host: Host
+  readonly disk: Disk
   readonly name: string
   readonly world: World
   readonly observer: Observer
@@ -137,6 +142,7 @@ function observeStore(watch: Watch, store: StateStore): void {
   const put = store.put.bind(store)
   const commitEntry = store.commitEntry.bind(store)
   const room = store.room.bind(store)
+  const indexChecker = new IndexChecker(store, watch.disk, situations)
   let { compactRevision } = store.meta
   let delayedIndex = -1
   // The applier asks for room before each entry, and again after it has waited.
@@ -148,6 +154,7 @@ function observeStore(watch: Watch, store: StateStore): void {
   }
   store.put = (change) => {
     observer.onChange(index, change)
+    indexChecker.onChange(change)
     put(change)
   }
   store.commitEntry = (meta, configuration) => {
@@ -161,6 +168,10 @@ function observeStore(watch: Watch, store: StateStore): void {
     const { tableBytes } = store.stats()
     if (tableBytes > tableBytesMax + ENTRY_BYTES_MAX)
       world.violate(`${name} holds ${tableBytes} bytes in its table, which is to hold ${tableBytesMax}`)
+    if (!host.isAlive || (meta.index + index) % INDEX_CHECK_INTERVAL !== 0) return
+    // The call of `stats` above has emptied the change buffer.
+    const violation = indexChecker.violation()
+    if (violation !== undefined) world.violate(`the index of ${name} is wrong after entry ${meta.index}: ${violation}`)
   }
 }
 

@@ -14,6 +14,8 @@ export const SITUATIONS = {
   'install-within-log': 'the log had grown past a received state by the time that it was installed',
   'install-cut-short': 'a crash fell between the swap of a state and the end of its installation',
   'history-compaction': 'history was compacted by command',
+  'index-complete': 'a pointer index was checked while all keys had entries',
+  'index-evicted': 'a pointer index was checked while some keys were only on disk',
   'read-while-deposed': 'a node that was deposed, and did not know, was asked to read',
   'write-while-deposed': 'a node that was deposed, and did not know, was asked to write',
   forward: 'a follower forwarded writes',
