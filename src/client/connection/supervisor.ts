@@ -21,11 +21,12 @@ import { hasTimeFor } from './timing.ts'
 import { inBackground, TransportError, type ClientClock } from './transport.ts'
 
 /**
- * - `opening`: has not been live yet.
- * - `live`: a node that has a leader responds.
- * - `recovering`: is retrying after a failure, or catching up.
- * - `degraded`: is still retrying, and has reported why.
- * - `ended`: was closed or aborted, or has failed permanently.
+ * The state of a long-lived object, such as a mirror:
+ * - `opening`: the object is starting, and has not been live yet.
+ * - `live`: it is up to date. Its node responds, and that node has a leader.
+ * - `recovering`: it is retrying after a failure, or catching up.
+ * - `degraded`: it is still retrying, and has reported the reason to `onProblem`.
+ * - `ended`: it was closed or aborted, or has failed permanently.
  */
 export type RecoveryState = 'opening' | 'live' | 'recovering' | 'degraded' | 'ended'
 

@@ -49,23 +49,26 @@ export interface TransportRequest {
   /** Cancels the attempt. `send` must then reject immediately, whatever the state of the connection. */
   readonly cancellation: Cancellation
   /**
-   * Set for lock waits and lease keep-alives, which must be exempt from any connection limit. A lock wait would block
-   * other calls, and a delayed keep-alive could lose the lease.
+   * If set, the request must not count towards any connection limit. The client sets it when it waits for a lock,
+   * which could otherwise block other calls. It also sets it for keep-alives, because a delay could lose the lease.
    */
   readonly isApart?: boolean | undefined
   /** If set, the token is not sent, because discovery has not yet verified the server at this address. */
   readonly isAnonymous?: boolean | undefined
   /** If set for a stream, its connection must not keep the process alive. */
   readonly isBackground?: boolean | undefined
-  /** If set, a retry is impossible or expensive, so the request should not use a connection that has been idle. */
+  /**
+   * If set, the request should not use a connection that has been idle, because a firewall may have dropped it. The
+   * client sets it when a retry would be impossible or expensive.
+   */
   readonly avoidsIdleConnection?: boolean | undefined
   /** A transport may report progress here, so that the client does not mistake a slow request for a lost one. */
   readonly progress?: RequestProgress | undefined
-  /** The client never sets this callback. */
+  /** Unused. It remains so that existing transports still compile. */
   readonly onAddressCount?: ((count: number) => void) | undefined
 }
 
-/** Connects the transport of a request with the client's timeouts. */
+/** Lets a transport report how far a request has come. The client adjusts its timeouts accordingly. */
 export interface RequestProgress {
   /** Reports that the request is waiting for a DNS lookup. */
   lookupStarted(): void
@@ -78,8 +81,8 @@ export interface RequestProgress {
   /** Reports that a part of the response has arrived. */
   received(): void
   /**
-   * The transport may set this listener. The client calls it before it sends a silent request again. The retry should
-   * then use a new connection, and another address if the host has several.
+   * The transport may set this listener. The client calls it if the request has had no response for too long, just
+   * before the retry. That retry should use a new connection, and another address if the host has several.
    */
   onOverdue: (() => void) | undefined
 }
@@ -154,8 +157,9 @@ export interface Transport {
 }
 
 /**
- * Marks a timer as routine, so that a simulated clock can skip idle time. A routine timer either renews a lease, or
- * checks that a lease, stream or member is still alive. A clock that runs such timers late must run the renewals first.
+ * Marks a timer that fires even while the application is idle. It either renews a lease, or checks that a lease, stream
+ * or member is still alive. A simulated clock may jump over idle time and run these timers late. It must then run the
+ * renewals before the checks. A real clock ignores this mark.
  */
 export type RoutineTimer = { readonly renews: string } | 'liveness-check'
 
@@ -165,7 +169,7 @@ export interface ClientClock {
   now(): number
   /** Calls `callback` once, after the delay. */
   after(delayMs: number, callback: () => void, routine?: RoutineTimer): { cancel(): void }
-  /** Set by a simulated clock that runs routine timers late, and acts as if they had run on time. */
+  /** True for a simulated clock that jumps over idle time. A {@link RoutineTimer} then counts as having run on time. */
   readonly skipsIdleTime?: boolean
   /** Like `after`, but does not keep the process alive. Defaults to `after`. */
   inBackground?(delayMs: number, callback: () => void, routine?: RoutineTimer): { cancel(): void }
