@@ -410,6 +410,10 @@ export class Client {
    * - If another writer overwrites the key, the client leaves the new value in place.
    * - If several processes register the same key, the last one to start overwrites it. Once that key is deleted or
    *   expires, any of the others may write it again.
+   *
+   * With accounts, also grant permission to read the key. Without it, the client cannot look up the key's revision
+   * after an `update` whose outcome is unknown. The registration's next write then deletes the key and creates it
+   * again.
    */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
   keepRegistered<R extends UpdatableRegistration = UpdatableRegistration>(
@@ -443,14 +447,18 @@ export class Client {
     return this.#core.run(leaseRequest(checkLeaseId(id)), options)
   }
 
-  /** Renews a lease once, even if another client created it. Resolves with its TTL in milliseconds. */
+  /**
+   * Renews a lease once, and resolves with its TTL in milliseconds. Another client may have created the lease. With
+   * accounts, the caller must use the account that owns the lease, or be an administrator.
+   */
   async keepLeaseAlive(id: string, options: CallOptions = {}): Promise<number> {
     checkOptions(options, ALLOWED.call)
     return (await keepAlive(this.#core, checkLeaseId(id), options)).ttlMs
   }
 
   /**
-   * Revokes a lease and deletes its keys, even if another client created it. Resolves with the number of deleted keys.
+   * Revokes a lease, deletes its keys, and resolves with their number. Another client may have created the lease. With
+   * accounts, the caller must use the account that owns the lease and have `write` on its keys, or be an administrator.
    */
   async revokeLease(id: string, options: NotedOptions = {}): Promise<number> {
     checkOptions(options, ALLOWED.noted)

@@ -54,8 +54,8 @@ export class Leadership {
 
   /**
    * Gives up leadership. Succeeds even if it was already lost. The call can reject during an outage or after the client
-   * was closed. In that case, the leadership expires at most one TTL after the writes that use it as `fence` have
-   * settled.
+   * was closed. The leadership then expires within one TTL, because the client stops renewing it. If writes with this
+   * leadership as their `fence` are still pending, that TTL counts from when they have settled.
    */
   async resign(options: CallOptions = {}): Promise<void> {
     checkOptions(options, ALLOWED.call)

@@ -47,8 +47,8 @@ export class Lock {
 
   /**
    * Releases the lock. Succeeds even if the lock was already lost. The call can reject during an outage or after the
-   * client was closed. In that case, the lock expires at most one TTL after the writes that use it as `fence` have
-   * settled.
+   * client was closed. The lock then expires within one TTL, because the client stops renewing it. If writes with this
+   * lock as their `fence` are still pending, that TTL counts from when they have settled.
    */
   async release(options: CallOptions = {}): Promise<void> {
     const valid = toleratedOptions(this.#core.checks, options, ALLOWED.call)

@@ -49,8 +49,9 @@ export interface Registration extends AsyncDisposable {
 }
 
 /**
- * The result of `keepRegistered`: a `Registration` with an `update` method. The result always has this method, but the
- * type also accepts a plain `Registration`, such as a test double.
+ * The result of `keepRegistered`: a `Registration` with an `update` method. The method is always present, so call
+ * `registration.update(value)` without `?.`. It is declared optional only so that you can assign a plain
+ * `Registration`, such as a test double, to this type.
  */
 export interface UpdatableRegistration extends Registration, Omittable<Updatable> {}
 

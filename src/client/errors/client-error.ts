@@ -40,7 +40,8 @@ const BRAND = 'quorate.ClientError'
 /**
  * The error that a failed call rejects with. After a failed write, check `outcome` first:
  * - `not-applied`: the write had no effect and never will.
- * - `unknown`: the write may have been applied, or may be applied later. Retry only with `ifRevision` or `ifAbsent`.
+ * - `unknown`: the write may have been applied, or may be applied later. Retry it only if it has an `ifUnchanged`,
+ *   `ifRevision` or `ifAbsent` condition.
  *
  * `instanceof` works across `require` and `import`, and across both packages.
  */
@@ -57,7 +58,7 @@ export class ClientError extends Error {
   override readonly name = 'ClientError'
   /** Identifies the error. Unlike the message, it does not change between releases. */
   readonly code: ClientErrorCode
-  /** `unknown` if any attempt may have been applied. Always `not-applied` for reads. */
+  /** `unknown` if any attempt may have been applied. Always `not-applied` for reads outside a `txn()`. */
   readonly outcome: Outcome
   /** True if the same call may succeed later. Whether a retry is safe depends on `outcome`. */
   readonly retryable: boolean
