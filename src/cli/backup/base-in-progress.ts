@@ -25,9 +25,7 @@ export async function planWhenSettled(
     } catch (error) {
       if (!(error instanceof IncompleteBaseError) || waits === WAITS_MAX) throw error
       const limit = `it makes no progress for ${(IDLE_POLLS_MAX * POLL_MS) / 1_000} s`
-      // Under --json, the note would be held until the wait is over.
-      if (io.liveStderr === undefined)
-        await write(io.stderr, `note: waiting for an incomplete base backup, unless ${limit}\n`)
+      await write(io.stderr, `note: waiting for an incomplete base backup, unless ${limit}\n`)
       if (!(await settles(archive, error, pause))) throw error
     }
   }
