@@ -1,5 +1,6 @@
 // Opening a state never destroys it: not after a failed read, and not after a torn write to a manifest.
 import fs from 'node:fs'
+import { dirname, resolve } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
@@ -83,6 +84,19 @@ describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
     await write('newer')
     await expectIntact({}, 'newer')
     expect(fs.readdirSync(where()).join()).not.toContain('kept')
+  })
+
+  test('does not open until its kept log is synced', async () => {
+    const { open } = fs.promises
+    vi.spyOn(fs.promises, 'open').mockImplementation(async (path, ...rest) => {
+      const file = await open(path, ...rest)
+      if (path.endsWith('.kept') && dirname(path) === resolve(where()))
+        file.datasync = () => Promise.reject(new Error('no sync'))
+      return file
+    })
+    await expect(fixture.open()).rejects.toThrow('no sync')
+    vi.restoreAllMocks()
+    await expectIntact()
   })
 
   test('survives a crash directly after a failed read', async () => {
