@@ -58,9 +58,10 @@ export interface UpdatableRegistration extends Registration, Omittable<Updatable
 interface Updatable {
   /**
    * Changes the value, and writes the key again if it is missing. Resolves once the key has this value, or the value of
-   * a later `update`. It fails in these cases:
-   * - If another writer has overwritten the key without the registration's lease, it rejects with PRECONDITION_FAILED.
-   * - During an outage, it rejects as `put` does.
+   * a later `update`. The registration recovers from two kinds of failure:
+   * - If another writer has overwritten the key without the registration's lease, `update` rejects with
+   *   PRECONDITION_FAILED.
+   * - During an outage, `update` rejects as `put` does.
    *
    * In both cases, the registration keeps the new value, and tries to write it again at each renewal of its lease.
    */

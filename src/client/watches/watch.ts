@@ -78,10 +78,10 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
 
   /**
    * Resolves when the watch has started. Rejects if the watch fails or is closed first, but never causes an unhandled
-   * rejection. Without `revision` or `initial`, these rules apply:
-   * - A write that starts after `ready` has resolved is delivered.
-   * - A write that was acknowledged before the call to `watch` is not delivered.
-   * - A write in between may or may not be delivered.
+   * rejection. These rules apply:
+   * - A write that starts after `ready` has resolved is delivered, unless it precedes `revision`.
+   * - A write that was acknowledged before `watch` was called is delivered only if `revision` or `initial` covers it.
+   * - Without those options, a write in between may or may not be delivered.
    */
   get ready(): Promise<void> {
     this.#onReadyRead?.()
