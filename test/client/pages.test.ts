@@ -180,8 +180,8 @@ async function fill(count, valueOf = () => '', options = {}) {
   return keys
 }
 
-/** Records the pages of a client. Each takes `pageMs` on its clock, and none ends early on a busy machine. */
-function recorded({ pageMs = 0, isOld = false } = {}) {
+/** Records the pages of a client. None ends early on a busy machine. */
+function recorded({ isOld = false } = {}) {
   const [clock, counts, sizes] = [new VirtualClock(), [], []]
   const client = clientWith(
     async (request, send) => {
@@ -190,7 +190,6 @@ function recorded({ pageMs = 0, isOld = false } = {}) {
       const response = await send({ ...request, headers })
       counts.push(parsePage(response, request.path.includes('keysOnly')).entries.length)
       sizes.push(response.body.length)
-      clock.advance(pageMs)
       return response
     },
     { clock },
@@ -215,41 +214,56 @@ describe('large pages', () => {
     }
   })
 
-  test.each([
-    ['a fast link', 0, [3_500]],
-    ['a link that needs 21 s for it', 6, [3_500]],
-    ['a link that is too slow for it', 10, [3_500, 1_000, 1_000, 1_000, 500]],
-  ])('come first for a mirror with the default timeout, on %s', async (_, msPerEntry, expected) => {
-    await fill(3_500)
-    const [clock, counts] = [new VirtualClock(), []]
-    const throttled = async (request, send) => {
-      const response = await send({ ...request, headers: { ...request.headers, 'quorate-partial-page': 'false' } })
-      counts.push(parsePage(response, false).entries.length)
-      for (let ms = 0; ms < counts.at(-1) * msPerEntry; ms += 100) {
-        clock.advance(100)
-        if (request.cancellation.isCancelled) throw new TransportError('broken', 'the request was cancelled')
-        request.progress.received()
-      }
-      return response
+  test('load a mirror in one request, if the node supports them', async () => {
+    await fill(2_500)
+    for (const isOld of [false, true]) {
+      await using pages = recorded({ isOld })
+      await using mirror = pages.client.mirror('k/')
+      await mirror.ready
+      expect([mirror.size, pages.counts]).toEqual([2_500, isOld ? [1_000, 1_000, 500] : [2_500]])
     }
-    await using client = clientWith(throttled, { clock }, { timeoutMs: undefined })
-    await using mirror = client.mirror('k/')
-    await mirror.ready
-    expect([mirror.size, counts]).toEqual([3_500, expected])
   })
 
-  test('follow the first page of a mirror that has a timeout, as far as its pace allows', async () => {
-    await fill(3_500)
-    for (const [pageMs, counts] of [
-      [0, [1_000, 2_500]],
-      [200, [1_000, 1_250, 1_250]],
-      [400, [1_000, 1_000, 1_000, 500]],
-    ]) {
-      await using pages = recorded({ pageMs })
-      await using mirror = pages.client.mirror({ prefix: 'k/', timeoutMs: 1_000 })
+  test(`cost a mirror at most one page on any link that can carry ordinary pages (SEED=${SEED})`, async () => {
+    const prng = new Prng(casesOf('slow links'))
+    await fill(7_000, (at) => 'v'.repeat(at < 2_000 ? 20 : 1_500))
+    for (let round = 0; round < 12; round++) {
+      const [clock, timeoutMs] = [new VirtualClock(), prng.pick([undefined, 400, 3_000, 20_000])]
+      const problems = []
+      let discarded = 0
+      const throttled = async (request, send) => {
+        const headers = { ...request.headers, 'quorate-partial-page': 'false' }
+        const response = await send({ ...request, headers, path: request.path.replace(/timeout=\w+/, 'timeout=60s') })
+        // The speed changes with each page. The largest ordinary page takes up to 90 % of the timeout.
+        const chunkMs = ((timeoutMs ?? 20_000) * prng.pick([0, 0.1, 0.5, 0.9])) / 100
+        for (let bytes = 0; bytes < response.body.length; bytes += 16_000) {
+          clock.advance(chunkMs)
+          request.progress.received()
+          if (!request.cancellation.isCancelled) continue
+          discarded++
+          throw new TransportError('broken', 'the request was cancelled')
+        }
+        return response
+      }
+      await using client = clientWith(throttled, { clock }, { timeoutMs })
+      await using mirror = client.mirror('k/', { onProblem: (problem) => problems.push(problem) })
       await mirror.ready
-      expect([mirror.size, pages.counts]).toEqual([3_500, counts])
+      expect([mirror.size, problems]).toEqual([7_000, []])
+      expect(discarded).toBeLessThanOrEqual(1)
     }
+  })
+
+  test('are given up by a mirror whose gateway rejects them', async () => {
+    await fill(2_500)
+    let rejected = 0
+    await using client = clientWith((request, send) => {
+      if (request.headers['quorate-page-limit'] === undefined) return send(request)
+      rejected++
+      return Promise.resolve({ status: 502, headers: {}, body: Buffer.from('response too large') })
+    })
+    await using mirror = client.mirror('k/')
+    await mirror.ready
+    expect([mirror.size, rejected]).toEqual([2_500, 1])
   })
 
   test.each([

@@ -2,6 +2,7 @@
 // new connection resumes at the first revision that was not fully delivered, and skips the events already delivered
 // from it. This works because all nodes send the events of a revision in the same order.
 import { HEARTBEAT_HEADER } from '../../api/headers.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { isOtherStore, lacksKnownId, parseStoreIdentity } from '../../api/store-identity.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
@@ -60,6 +61,12 @@ export interface FeedOptions extends RangeOptions {
   readonly isFollower?: boolean
 }
 
+interface InitialListing {
+  readonly sizer: PageSizer
+  cursor?: string | undefined
+  revision?: number
+}
+
 const HEADERS = { [HEARTBEAT_HEADER.toLowerCase()]: 'true' }
 
 export class ChangeFeed {
@@ -67,21 +74,19 @@ export class ChangeFeed {
   readonly #supervisor: Supervisor
   readonly #options: FeedOptions
   /** The position in the initial listing. Undefined once it is complete, or if there is none. */
-  #listing: { cursor?: string; revision?: number } | undefined
+  #listing: InitialListing | undefined
   /** The revision at which the next connection resumes. Undefined means the current revision. */
   #next: number | undefined
   /** Number of events already delivered from revision `#next`. */
   #delivered = 0
   #hasResponse = false
   readonly #store = new CursorStore()
-  readonly #pages: PageSizer
 
   constructor(core: ClientCore, supervisor: Supervisor, options: FeedOptions) {
     this.#core = core
     this.#supervisor = supervisor
     this.#options = options
-    this.#pages = new PageSizer(supervisor)
-    this.#listing = options.initial === true ? {} : undefined
+    this.#listing = options.initial === true ? { sizer: new PageSizer(supervisor) } : undefined
     this.#next = options.revision
   }
 
@@ -183,13 +188,12 @@ export class ChangeFeed {
   }
 
   /** Any node can serve the next page, so no entry is delivered twice. */
-  async *#list(position: { cursor?: string | undefined; revision?: number }): AsyncGenerator<WatchEvent, void> {
+  async *#list(position: InitialListing): AsyncGenerator<WatchEvent, void> {
     const { key, keysOnly, isFollower } = this.#options
+    const limit = WIRE_LIMITS.pageEntriesMax
     let head: number
     do {
-      const { page, storeAt } = await this.#pages.read((limit) =>
-        this.#readPage({ keysOnly, limit, cursor: position.cursor }),
-      )
+      const { page, storeAt } = await this.#readPage({ keysOnly, limit, cursor: position.cursor }, position.sizer)
       head = storeAt
       position.revision ??= page.revision
       position.cursor = page.cursor
@@ -206,7 +210,7 @@ export class ChangeFeed {
   }
 
   /** Reads linearizably. `storeAt` is the store's revision at that time, even for a later page of a listing. */
-  async #readPage(options: PageOptions): Promise<{ page: Page; storeAt: number }> {
+  async #readPage(options: PageOptions, sizer?: PageSizer): Promise<{ page: Page; storeAt: number }> {
     const { key, prefix, from, to } = this.#options
     const range = key === undefined ? { prefix, from, to } : boundsOfKey(key)
     const request = pageRequest(this.#core, { ...range, ...options }, { allowsPartial: true })
@@ -214,9 +218,10 @@ export class ChangeFeed {
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,
     })
-    const read = await this.#supervisor.attempts.call((callOptions) =>
-      this.#store.read(this.#core, { ...request, name: 'watch', parse }, callOptions),
-    )
+    const ordinary = { ...request, name: 'watch', parse }
+    const run = <T>(sized: ClientRequest<T>, signal = this.#supervisor.signal): Promise<T> =>
+      this.#supervisor.attempts.call((callOptions) => this.#store.read(this.#core, sized, { ...callOptions, signal }))
+    const read = await (sizer?.read(ordinary, run) ?? run(ordinary))
     this.#hasResponse = true
     return read
   }

@@ -1,37 +1,47 @@
-// Chooses how many entries each page of an initial listing asks for. A node bounds a page by bytes and by its own time,
-// but it does not know the speed of the link.
-import { WIRE_LIMITS } from '../../api/limits.ts'
+// Chooses the page size of an initial listing. Large pages save round trips, but a node knows neither the speed of the
+// link nor the limits of a gateway. After any trouble with a large page, the listing continues with ordinary ones.
+import type { ClientRequest } from '../connection/requests.ts'
 import { isOutage, type Supervisor } from '../connection/supervisor.ts'
-import { hasTimeFor } from '../connection/timing.ts'
-import type { Page } from '../keys/pages.ts'
+import { pageLimitHeaders } from '../keys/listing.ts'
 
-const SMALL: number = WIRE_LIMITS.pageEntriesMax
+/** If a page takes longer to arrive, round trips are only a small part of the listing's time. */
+const TRANSFER_MS_MAX = 2_000
+
+type Run<T> = (request: ClientRequest<T>, signal: AbortSignal) => Promise<T>
 
 export class PageSizer {
   readonly #supervisor: Supervisor
-  #limit: number | undefined
+  #isLarge = true
 
   constructor(supervisor: Supervisor) {
     this.#supervisor = supervisor
   }
 
-  async read<T extends { readonly page: Page }>(readPage: (limit: number) => Promise<T>): Promise<T> {
-    const { clock } = this.#supervisor.context
-    const startMs = clock.now()
-    const { isExact, timeoutMs, limitMs } = this.#supervisor.newDeadline()
-    // Only the default timeout is extended while data arrives.
-    const limit = this.#limit ?? (isExact ? SMALL : Infinity)
+  /** `request` asks for an ordinary page. Only its first attempt is enlarged, so every retry or hedge is ordinary. */
+  async read<T>(request: ClientRequest<T>, run: Run<T>): Promise<T> {
+    const { signal, context } = this.#supervisor
+    if (!this.#isLarge || signal.aborted) return run(request, signal)
+    this.#isLarge = false
+    const transferMsMax = Math.min(TRANSFER_MS_MAX, this.#supervisor.newDeadline().timeoutMs / 2)
+    const controller = new AbortController()
+    let firstDataAtMs: number | undefined
+    const onReceived = (): void => {
+      firstDataAtMs ??= context.clock.now()
+      if (context.clock.now() - firstDataAtMs > transferMsMax) controller.abort()
+    }
+    const parse: ClientRequest<T>['parse'] = (response, attempt) => {
+      const page = request.parse(response, attempt)
+      this.#isLarge = attempt === 0
+      return page
+    }
+    const firstAttempt = { headers: { ...request.headers, ...pageLimitHeaders(Infinity) }, onReceived }
+    const unlisten = context.abortListeners.add(signal, () => controller.abort(signal.reason))
     try {
-      const result = await readPage(limit)
-      // At this page's pace, the next one takes a quarter of the timeout.
-      const entriesPerMs = result.page.entries.length / Math.max(1, clock.now() - startMs)
-      this.#limit = Math.max(SMALL, Math.floor((entriesPerMs * timeoutMs) / 4))
-      return result
+      return await run({ ...request, parse, firstAttempt }, controller.signal).finally(unlisten)
     } catch (error) {
-      this.#limit = SMALL
-      const wasStillArriving = !isExact && isOutage(error) && !hasTimeFor(0, limitMs - clock.now())
-      if (limit > SMALL && wasStillArriving) return this.read(readPage)
-      throw error
+      const wasTooLarge = firstDataAtMs !== undefined && (controller.signal.aborted || isOutage(error))
+      if (!wasTooLarge) throw error
+      return run(request, signal)
     }
   }
 }
