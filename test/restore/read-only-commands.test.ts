@@ -125,7 +125,9 @@ it('a failed restore leaves no new directory', async () => {
   truncateSync(join(pointer, 'groups/0/pointer'), 10)
   const before = everythingIn(root)
   const place = ['--name=n1', '--data-dir', join(root, 'new/deep')]
-  expect((await run(['restore', pointer, ...place, '--copy', '--accept-loss'])).stderr).toMatch(/checksum/)
+  expect((await run(['restore', pointer, ...place, '--copy', '--accept-loss'])).stderr).toMatch(
+    /no intact pointer file/,
+  )
   expect(everythingIn(root)).toEqual(before)
 })
 
