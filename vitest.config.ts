@@ -27,7 +27,11 @@ const COMMON = {
 const LOW_PRIORITY = { ...COMMON, testTimeout: 1_200_000, hookTimeout: 1_200_000 }
 const find = (patterns: string[], ignore: string[] = []): string[] =>
   globSync(patterns, { cwd: import.meta.dirname, ignore })
-const SETUP = ['test/support/fast-check.setup.ts', 'test/support/strict-budget.setup.ts']
+const SETUP = [
+  'test/support/after-file.setup.ts',
+  'test/support/fast-check.setup.ts',
+  'test/support/strict-budget.setup.ts',
+]
 const RESULTS = given['QUORATE_RESULTS']
 const RESULTS_LABEL = given['QUORATE_RESULTS_LABEL']
 

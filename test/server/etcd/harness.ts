@@ -4,7 +4,6 @@ import { connect } from 'node:http2'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
-import { afterAll } from 'vitest'
 import { loadConfig } from '../../../src/server/config/index.ts'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { destroySession } from '../../../src/cli/from-etcd/connection.ts'
@@ -12,6 +11,7 @@ import { FrameReader } from '../../../src/server/etcd/frames.ts'
 import { METHODS } from '../../../src/server/etcd/methods.ts'
 import { decode, encode } from '../../../src/server/etcd/protobuf.ts'
 import { startWith } from '../../../src/server/start-node.ts'
+import { afterFile } from '../../support/after-file.ts'
 import { until } from '../../support/real-cluster.ts'
 
 /** Starts a node that is closed after the tests of the file. */
@@ -33,7 +33,7 @@ export async function openNode(flags = {}) {
   const log = pino({ level: 'warn' }, { write: (line) => void logged.push(JSON.parse(line)) })
   const node = await startWith(config, log, { hasHttp: true, hasPeers: true })
   const clients = []
-  afterAll(async () => {
+  afterFile.push(async () => {
     for (const client of clients) client.close()
     await node.close()
     rmSync(folder, { recursive: true, force: true })
