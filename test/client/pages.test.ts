@@ -1,6 +1,7 @@
 // Tests how the client asks for pages. Binary pages give the same results as the JSON pages of older nodes.
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { BINARY_PAGE, encodePage } from '../../src/api/codec/page-codec.ts'
+import { formatStoreIdentity } from '../../src/api/store-identity.ts'
 import { Client } from '../../src/client/index.ts'
 import { TransportError } from '../../src/client/connection/transport.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
@@ -180,8 +181,8 @@ async function fill(count, valueOf = () => '', options = {}) {
   return keys
 }
 
-/** Records the pages of a client. None ends early on a busy machine. */
-function recorded({ isOld = false } = {}) {
+/** Records the pages of a client. Each takes `pageMs` on its clock, and none ends early on a busy machine. */
+function recorded({ pageMs = 0, isOld = false } = {}) {
   const [clock, counts, sizes] = [new VirtualClock(), [], []]
   const client = clientWith(
     async (request, send) => {
@@ -190,6 +191,7 @@ function recorded({ isOld = false } = {}) {
       const response = await send({ ...request, headers })
       counts.push(parsePage(response, request.path.includes('keysOnly')).entries.length)
       sizes.push(response.body.length)
+      clock.advance(pageMs)
       return response
     },
     { clock },
@@ -214,13 +216,17 @@ describe('large pages', () => {
     }
   })
 
-  test('load a mirror in one request, if the node supports them', async () => {
-    await fill(2_500)
-    for (const isOld of [false, true]) {
-      await using pages = recorded({ isOld })
-      await using mirror = pages.client.mirror('k/')
+  test('follow the first page of a mirror, as far as its pace allows', async () => {
+    await fill(3_500)
+    for (const [pageMs, counts] of [
+      [0, [1_000, 2_500]],
+      [200, [1_000, 1_250, 1_250]],
+      [400, [1_000, 1_000, 1_000, 500]],
+    ]) {
+      await using pages = recorded({ pageMs })
+      await using mirror = pages.client.mirror({ prefix: 'k/', timeoutMs: 1_000 })
       await mirror.ready
-      expect([mirror.size, pages.counts]).toEqual([2_500, isOld ? [1_000, 1_000, 500] : [2_500]])
+      expect([mirror.size, pages.counts]).toEqual([3_500, counts])
     }
   })
 
@@ -256,14 +262,32 @@ describe('large pages', () => {
   test('are given up by a mirror whose gateway rejects them', async () => {
     await fill(2_500)
     let rejected = 0
-    await using client = clientWith((request, send) => {
+    const gateway = async (request, send) => {
       if (request.headers['quorate-page-limit'] === undefined) return send(request)
       rejected++
-      return Promise.resolve({ status: 502, headers: {}, body: Buffer.from('response too large') })
-    })
+      return { status: 413, headers: {}, body: Buffer.from('response too large') }
+    }
+    await using client = clientWith(gateway, { clock: new VirtualClock() })
     await using mirror = client.mirror('k/')
     await mirror.ready
     expect([mirror.size, rejected]).toEqual([2_500, 1])
+  })
+
+  test('do not hide that the store was replaced between two pages', async () => {
+    await fill(1_500)
+    const replaced = async (request, send) => {
+      const response = await send(request)
+      const id = (request.path.includes('cursor=') ? '2' : '1').repeat(16)
+      return {
+        ...response,
+        headers: { ...response.headers, 'quorate-store': formatStoreIdentity({ name: 'main', id }) },
+      }
+    }
+    await using client = clientWith(replaced, { clock: new VirtualClock() })
+    const load = async () => {
+      for await (const { kind } of client.watch({ prefix: 'k/', initial: true })) if (kind === 'sync') break
+    }
+    await expect(load()).rejects.toMatchObject({ code: 'COMPACTED' })
   })
 
   test.each([

@@ -171,10 +171,8 @@ describe('a watch', () => {
   test('continues its initial listing after an outage, without a duplicate', async () => {
     const { cluster, client, onProblem, pass } = await open()
     const keys = Array.from({ length: 1_200 }, (_, at) => `a/${1_000 + at}`)
-    // The entries exceed one page.
-    const value = 'v'.repeat(4_000)
-    await Promise.all(keys.slice(0, 600).map((key) => client.put(key, value)))
-    await Promise.all(keys.slice(600).map((key) => client.put(key, value)))
+    await Promise.all(keys.slice(0, 600).map((key) => client.put(key, '')))
+    await Promise.all(keys.slice(600).map((key) => client.put(key, '')))
     const watch = client.watch({ prefix: 'a/', initial: true, onProblem })
     const seen = [(await watch.next()).value.keyText]
     const read = async () => {

@@ -43,7 +43,6 @@ export class Attempt implements RequestProgress {
   /** No call of the application waits for it. */
   readonly isDetached: boolean
   onOverdue: (() => void) | undefined
-  onReceived: (() => void) | undefined
   /** It has been silent for so long that another attempt follows. */
   isOverdue = false
   hasResponse = false
@@ -109,7 +108,7 @@ export class Attempt implements RequestProgress {
 
   lookupEnded(hasFailed: boolean): void {
     if (!this.#context.timing.lookups.delete(this)) return
-    if (!hasFailed) this.#progressed()
+    if (!hasFailed) this.received()
     this.#startedMs = this.heardAtMs
   }
 
@@ -122,11 +121,6 @@ export class Attempt implements RequestProgress {
   }
 
   received(): void {
-    this.#progressed()
-    this.onReceived?.()
-  }
-
-  #progressed(): void {
     this.heardAtMs = this.#context.clock.now()
     this.#context.timing.progressed(this.heardAtMs - this.#startedMs)
   }

@@ -142,8 +142,6 @@ export class Call<T> implements SlotHolder {
 
   #send(attempt: Attempt, index: number): Promise<TransportResponse> {
     const { method, path, query, headers, isApart, takesTimeout } = this.#request
-    const first = index === 0 ? this.#request.firstAttempt : undefined
-    attempt.onReceived = first?.onReceived
     const body = this.#request.body?.(index)
     if (index === 0 && body !== undefined && body.length >= LARGE_REQUEST.bytesMin) {
       this.#upload = new Upload(this.#context, body.length)
@@ -154,7 +152,7 @@ export class Call<T> implements SlotHolder {
       method,
       path,
       query: takesTimeout ? [...query, `timeout=${nodeTimeoutMs(this.#deadline.leftMs, 'call')}ms`] : query,
-      headers: first?.headers ?? headers,
+      headers,
       body,
       isApart,
       avoidsIdleConnection: !this.#isRepeatable || this.#upload !== undefined,

@@ -50,8 +50,6 @@ export interface ClientRequest<T> {
   readonly isPrompt?: boolean | undefined
   /** A rejection cancels a hedge that is in progress, which makes the outcome of a write unknown. */
   readonly skipsEarlyHedge?: boolean
-  /** Gives the first attempt of a call other headers, and a listener for each part of its response. */
-  readonly firstAttempt?: { readonly headers: Readonly<Record<string, string>>; readonly onReceived: () => void }
   /** Throws a ResponseError if the response is an error or is malformed. */
   readonly parse: (response: TransportResponse, attempt: number) => T
   /** Called after each failed attempt. */

@@ -60,7 +60,7 @@ export function pageRequest(
     query,
     headers: {
       ...(allowsPartial && PARTIAL_PAGE_HEADERS),
-      ...(isLarge && pageLimitHeaders(limit)),
+      ...(isLarge && { [PAGE_LIMIT_HEADER.toLowerCase()]: String(Math.min(limit, PAGE_LIMIT_MAX)) }),
       // Each attempt reads this again.
       get accept(): string {
         return core.needsJsonPages ? 'application/json' : PAGE_TYPES
@@ -79,11 +79,6 @@ export function countRequest(options: CountOptions): ClientRequest<number> {
 
 /** More than fit into any page, and few enough digits for a header. */
 const PAGE_LIMIT_MAX = 1_000_000
-
-export const pageLimitHeaders = (limit: number): Record<string, string> => ({
-  [PAGE_LIMIT_HEADER.toLowerCase()]: String(Math.min(limit, PAGE_LIMIT_MAX)),
-})
-
 const PARTIAL_PAGE_HEADERS = { [PARTIAL_PAGE_HEADER.toLowerCase()]: 'true' } as const
 const COUNT_HEADERS = { accept: 'application/json' } as const
 

@@ -2,7 +2,6 @@
 // new connection resumes at the first revision that was not fully delivered, and skips the events already delivered
 // from it. This works because all nodes send the events of a revision in the same order.
 import { HEARTBEAT_HEADER } from '../../api/headers.ts'
-import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { isOtherStore, lacksKnownId, parseStoreIdentity } from '../../api/store-identity.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
@@ -61,12 +60,6 @@ export interface FeedOptions extends RangeOptions {
   readonly isFollower?: boolean
 }
 
-interface InitialListing {
-  readonly sizer: PageSizer
-  cursor?: string | undefined
-  revision?: number
-}
-
 const HEADERS = { [HEARTBEAT_HEADER.toLowerCase()]: 'true' }
 
 export class ChangeFeed {
@@ -74,7 +67,7 @@ export class ChangeFeed {
   readonly #supervisor: Supervisor
   readonly #options: FeedOptions
   /** The position in the initial listing. Undefined once it is complete, or if there is none. */
-  #listing: InitialListing | undefined
+  #listing: { cursor?: string; revision?: number } | undefined
   /** The revision at which the next connection resumes. Undefined means the current revision. */
   #next: number | undefined
   /** Number of events already delivered from revision `#next`. */
@@ -86,7 +79,7 @@ export class ChangeFeed {
     this.#core = core
     this.#supervisor = supervisor
     this.#options = options
-    this.#listing = options.initial === true ? { sizer: new PageSizer(supervisor) } : undefined
+    this.#listing = options.initial === true ? {} : undefined
     this.#next = options.revision
   }
 
@@ -188,12 +181,13 @@ export class ChangeFeed {
   }
 
   /** Any node can serve the next page, so no entry is delivered twice. */
-  async *#list(position: InitialListing): AsyncGenerator<WatchEvent, void> {
+  async *#list(position: { cursor?: string | undefined; revision?: number }): AsyncGenerator<WatchEvent, void> {
     const { key, keysOnly, isFollower } = this.#options
-    const limit = WIRE_LIMITS.pageEntriesMax
+    const sizer = new PageSizer(this.#supervisor)
     let head: number
     do {
-      const { page, storeAt } = await this.#readPage({ keysOnly, limit, cursor: position.cursor }, position.sizer)
+      const { cursor } = position
+      const { page, storeAt } = await sizer.read((limit, signal) => this.#readPage({ keysOnly, limit, cursor }, signal))
       head = storeAt
       position.revision ??= page.revision
       position.cursor = page.cursor
@@ -210,7 +204,7 @@ export class ChangeFeed {
   }
 
   /** Reads linearizably. `storeAt` is the store's revision at that time, even for a later page of a listing. */
-  async #readPage(options: PageOptions, sizer?: PageSizer): Promise<{ page: Page; storeAt: number }> {
+  async #readPage(options: PageOptions, signal = this.#supervisor.signal): Promise<{ page: Page; storeAt: number }> {
     const { key, prefix, from, to } = this.#options
     const range = key === undefined ? { prefix, from, to } : boundsOfKey(key)
     const request = pageRequest(this.#core, { ...range, ...options }, { allowsPartial: true })
@@ -218,10 +212,9 @@ export class ChangeFeed {
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,
     })
-    const ordinary = { ...request, name: 'watch', parse }
-    const run = <T>(sized: ClientRequest<T>, signal = this.#supervisor.signal): Promise<T> =>
-      this.#supervisor.attempts.call((callOptions) => this.#store.read(this.#core, sized, { ...callOptions, signal }))
-    const read = await (sizer?.read(ordinary, run) ?? run(ordinary))
+    const read = await this.#supervisor.attempts.call((callOptions) =>
+      this.#store.read(this.#core, { ...request, name: 'watch', parse }, { ...callOptions, signal }),
+    )
     this.#hasResponse = true
     return read
   }

@@ -1,47 +1,52 @@
-// Chooses the page size of an initial listing. Large pages save round trips, but a node knows neither the speed of the
-// link nor the limits of a gateway. After any trouble with a large page, the listing continues with ordinary ones.
-import type { ClientRequest } from '../connection/requests.ts'
-import { isOutage, type Supervisor } from '../connection/supervisor.ts'
-import { pageLimitHeaders } from '../keys/listing.ts'
+// Chooses the page sizes of one initial listing. Large pages save round trips, but a node knows neither the speed of
+// the link nor the limits of a gateway. The first page therefore has the ordinary size, and its pace sizes the next.
+// That estimate can be wrong, so a large page that fails or is late is replaced by ordinary pages.
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { hasCode, type Supervisor } from '../connection/supervisor.ts'
+import type { Page } from '../keys/pages.ts'
 
-/** If a page takes longer to arrive, round trips are only a small part of the listing's time. */
-const TRANSFER_MS_MAX = 2_000
+const ORDINARY: number = WIRE_LIMITS.pageEntriesMax
 
-type Run<T> = (request: ClientRequest<T>, signal: AbortSignal) => Promise<T>
+type ReadPage<T> = (limit: number, signal: AbortSignal) => Promise<T>
 
 export class PageSizer {
   readonly #supervisor: Supervisor
-  #isLarge = true
+  /** A large page should take this long, and is given up after twice as long. */
+  readonly #targetMs: number
+  #limit = ORDINARY
+  #mayGrow = true
 
   constructor(supervisor: Supervisor) {
     this.#supervisor = supervisor
+    this.#targetMs = Math.min(supervisor.newDeadline().timeoutMs, WIRE_LIMITS.timeoutMsDefault) / 4
   }
 
-  /** `request` asks for an ordinary page. Only its first attempt is enlarged, so every retry or hedge is ordinary. */
-  async read<T>(request: ClientRequest<T>, run: Run<T>): Promise<T> {
+  async read<T extends { readonly page: Page }>(readPage: ReadPage<T>): Promise<T> {
     const { signal, context } = this.#supervisor
-    if (!this.#isLarge || signal.aborted) return run(request, signal)
-    this.#isLarge = false
-    const transferMsMax = Math.min(TRANSFER_MS_MAX, this.#supervisor.newDeadline().timeoutMs / 2)
+    const startMs = context.clock.now()
+    const isLarge = this.#mayGrow && this.#limit > ORDINARY && !signal.aborted
+    const result = (isLarge ? await this.#tryLarge(readPage) : undefined) ?? (await readPage(ORDINARY, signal))
+    const entriesPerMs = result.page.entries.length / Math.max(1, context.clock.now() - startMs)
+    this.#limit = Math.floor(entriesPerMs * this.#targetMs)
+    return result
+  }
+
+  /** Resolves with undefined after a failure. The ordinary page then reports any error that is not due to the size. */
+  async #tryLarge<T>(readPage: ReadPage<T>): Promise<T | undefined> {
+    const { signal, context } = this.#supervisor
     const controller = new AbortController()
-    let firstDataAtMs: number | undefined
-    const onReceived = (): void => {
-      firstDataAtMs ??= context.clock.now()
-      if (context.clock.now() - firstDataAtMs > transferMsMax) controller.abort()
-    }
-    const parse: ClientRequest<T>['parse'] = (response, attempt) => {
-      const page = request.parse(response, attempt)
-      this.#isLarge = attempt === 0
-      return page
-    }
-    const firstAttempt = { headers: { ...request.headers, ...pageLimitHeaders(Infinity) }, onReceived }
-    const unlisten = context.abortListeners.add(signal, () => controller.abort(signal.reason))
+    const timer = context.clock.after(Math.ceil(2 * this.#targetMs), () => controller.abort())
+    const unlisten = context.abortListeners.add(signal, () => controller.abort())
     try {
-      return await run({ ...request, parse, firstAttempt }, controller.signal).finally(unlisten)
+      return await readPage(this.#limit, controller.signal)
     } catch (error) {
-      const wasTooLarge = firstDataAtMs !== undefined && (controller.signal.aborted || isOutage(error))
-      if (!wasTooLarge) throw error
-      return run(request, signal)
+      // The replacement of the store is reported only once.
+      if (hasCode(error, 'COMPACTED')) throw error
+      this.#mayGrow = false
+      return undefined
+    } finally {
+      timer.cancel()
+      unlisten()
     }
   }
 }
