@@ -259,18 +259,20 @@ describe('large pages', () => {
     }
   })
 
-  test('are given up by a mirror whose gateway rejects them', async () => {
+  test.each([413, 502, 200])('are given up by a mirror whose gateway replaces them (%i)', async (status) => {
     await fill(2_500)
     let rejected = 0
+    const formats = new Set()
     const gateway = async (request, send) => {
+      formats.add(request.headers.accept)
       if (request.headers['quorate-page-limit'] === undefined) return send(request)
       rejected++
-      return { status: 413, headers: {}, body: Buffer.from('response too large') }
+      return { status, headers: {}, body: Buffer.from('response too large') }
     }
     await using client = clientWith(gateway, { clock: new VirtualClock() })
     await using mirror = client.mirror('k/')
     await mirror.ready
-    expect([mirror.size, rejected]).toEqual([2_500, 1])
+    expect([mirror.size, rejected, formats.size]).toEqual([2_500, 1, 1])
   })
 
   test('do not hide that the store was replaced between two pages', async () => {

@@ -187,7 +187,7 @@ export class ChangeFeed {
     let head: number
     do {
       const { cursor } = position
-      const { page, storeAt } = await sizer.read((limit, signal) => this.#readPage({ keysOnly, limit, cursor }, signal))
+      const { page, storeAt } = await sizer.read((limit, trial) => this.#readPage({ keysOnly, limit, cursor }, trial))
       head = storeAt
       position.revision ??= page.revision
       position.cursor = page.cursor
@@ -204,7 +204,7 @@ export class ChangeFeed {
   }
 
   /** Reads linearizably. `storeAt` is the store's revision at that time, even for a later page of a listing. */
-  async #readPage(options: PageOptions, signal = this.#supervisor.signal): Promise<{ page: Page; storeAt: number }> {
+  async #readPage(options: PageOptions, trial?: AbortController): Promise<{ page: Page; storeAt: number }> {
     const { key, prefix, from, to } = this.#options
     const range = key === undefined ? { prefix, from, to } : boundsOfKey(key)
     const request = pageRequest(this.#core, { ...range, ...options }, { allowsPartial: true })
@@ -212,8 +212,11 @@ export class ChangeFeed {
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,
     })
+    const { signal } = trial ?? this.#supervisor
+    // The failure of a large page is no reason to change the format of pages.
+    const giveUp = trial && { onFailure: () => trial.abort() }
     const read = await this.#supervisor.attempts.call((callOptions) =>
-      this.#store.read(this.#core, { ...request, name: 'watch', parse }, { ...callOptions, signal }),
+      this.#store.read(this.#core, { ...request, ...giveUp, name: 'watch', parse }, { ...callOptions, signal }),
     )
     this.#hasResponse = true
     return read

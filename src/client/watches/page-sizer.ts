@@ -7,7 +7,8 @@ import type { Page } from '../keys/pages.ts'
 
 const ORDINARY: number = WIRE_LIMITS.pageEntriesMax
 
-type ReadPage<T> = (limit: number, signal: AbortSignal) => Promise<T>
+/** If `trial` is given, the read uses its signal, and aborts it after the first failed attempt. */
+type ReadPage<T> = (limit: number, trial?: AbortController) => Promise<T>
 
 export class PageSizer {
   readonly #supervisor: Supervisor
@@ -25,7 +26,7 @@ export class PageSizer {
     const { signal, context } = this.#supervisor
     const startMs = context.clock.now()
     const isLarge = this.#mayGrow && this.#limit > ORDINARY && !signal.aborted
-    const result = (isLarge ? await this.#tryLarge(readPage) : undefined) ?? (await readPage(ORDINARY, signal))
+    const result = (isLarge ? await this.#tryLarge(readPage) : undefined) ?? (await readPage(ORDINARY))
     const entriesPerMs = result.page.entries.length / Math.max(1, context.clock.now() - startMs)
     this.#limit = Math.floor(entriesPerMs * this.#targetMs)
     return result
@@ -38,7 +39,7 @@ export class PageSizer {
     const timer = context.clock.after(Math.ceil(2 * this.#targetMs), () => controller.abort())
     const unlisten = context.abortListeners.add(signal, () => controller.abort())
     try {
-      return await readPage(this.#limit, controller.signal)
+      return await readPage(this.#limit, controller)
     } catch (error) {
       // The replacement of the store is reported only once.
       if (hasCode(error, 'COMPACTED')) throw error
