@@ -135,7 +135,12 @@ function listen(stream, onMessage) {
     end = { code: Number(headers['grpc-status']), message: decodeURIComponent(headers['grpc-message'] ?? '') }
     if ('quorate-limit' in headers) end.limit = headers['quorate-limit']
   }
-  stream.on('response', note)
+  stream.on('response', (headers) => {
+    if (headers[':status'] !== 502) return note(headers)
+    // Like other gRPC clients, report a proxy's error page as UNAVAILABLE.
+    end = { code: 14, message: 'bad gateway' }
+    stream.removeAllListeners('data').resume()
+  })
   stream.on('trailers', note)
   stream.on('data', (chunk) => reader.push(chunk, onMessage ?? ((message) => frames.push(Buffer.from(message)))))
   const result = new Promise((resolve, reject) => {

@@ -156,7 +156,9 @@ describe.each(Object.keys(PROXIES))('through %s', (name) => {
       await client.put(`${prefix}end`, '', { fence: lock })
     })
     await watching
-    expect(failures, cluster.nodes.map((node) => node.output).join('')).toEqual([])
+    // nginx does not retry a gRPC call that crosses a node's GOAWAY. The watch shows that such a call had no effect.
+    const crossed = failures.filter((failure) => name === 'nginx' && /grpc\/\d+: bad gateway$/.test(failure))
+    expect(failures, cluster.nodes.map((node) => node.output).join('')).toEqual(crossed.slice(0, cluster.nodes.length))
     expect(new Set(seen)).toEqual(new Set(written))
     expect(seen).toHaveLength(written.length)
     expect(written.length).toBeGreaterThan(10)
