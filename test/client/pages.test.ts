@@ -277,9 +277,10 @@ describe('large pages', () => {
 
   test('do not hide that the store was replaced between two pages', async () => {
     await fill(1_500)
+    let pages = 0
     const replaced = async (request, send) => {
       const response = await send(request)
-      const id = (request.path.includes('cursor=') ? '2' : '1').repeat(16)
+      const id = (pages++ === 0 ? '1' : '2').repeat(16)
       return {
         ...response,
         headers: { ...response.headers, 'quorate-store': formatStoreIdentity({ name: 'main', id }) },
