@@ -9,7 +9,7 @@ import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { readDocuments, STREAM, streamEnded } from '../connection/streams.ts'
 import type { ClientRequest } from '../connection/requests.ts'
-import { ResponseError, storeRevision } from '../connection/responses.ts'
+import { ResponseError, storeRevision, type AttemptFailure } from '../connection/responses.ts'
 import { CursorStore, storeIdentityOf, storeReplaced, type ResponseHeaders } from '../connection/store-tracking.ts'
 import { hasCode, type ErrorPolicy, type Supervisor } from '../connection/supervisor.ts'
 import { ClientError } from '../errors/client-error.ts'
@@ -214,7 +214,11 @@ export class ChangeFeed {
     })
     const { signal } = trial ?? this.#supervisor
     // The failure of a large page is no reason to change the format of pages.
-    const giveUp = trial && { onFailure: () => trial.abort() }
+    const giveUp = trial && {
+      onFailure({ code }: AttemptFailure): void {
+        if (code !== 'COMPACTED') trial.abort()
+      },
+    }
     const read = await this.#supervisor.attempts.call((callOptions) =>
       this.#store.read(this.#core, { ...request, ...giveUp, name: 'watch', parse }, { ...callOptions, signal }),
     )

@@ -7,7 +7,7 @@ import type { Page } from '../keys/pages.ts'
 
 const ORDINARY: number = WIRE_LIMITS.pageEntriesMax
 
-/** If `trial` is given, the read uses its signal, and aborts it after the first failed attempt. */
+/** If `trial` is given, the read uses its signal, and aborts it instead of retrying. */
 type ReadPage<T> = (limit: number, trial?: AbortController) => Promise<T>
 
 export class PageSizer {
@@ -41,7 +41,7 @@ export class PageSizer {
     try {
       return await readPage(this.#limit, controller)
     } catch (error) {
-      // The replacement of the store is reported only once.
+      // No page size helps here, and the replacement of the store is reported only once.
       if (hasCode(error, 'COMPACTED')) throw error
       this.#mayGrow = false
       return undefined
