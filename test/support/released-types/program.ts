@@ -25,13 +25,6 @@ import {
 const OPEN_UNIONS = new Set(['ClientErrorCode', 'Duration'])
 /** Classes with private members that no entry point exports, so that a program cannot supply an instance. */
 const OPAQUE_CLASSES = new Set(['Prng'])
-/** Types with a member that became `Omittable`, because programs of an earlier release construct them without it. */
-const RELAXED_TYPES = new Set(['UpdatableRegistration'])
-/** Options that accept a further value since the release. Programs pass them to Quorate, which never returns them. */
-const WIDENED_OPTIONS = new Map([["    readonly readFrom?: 'leader' | 'any' | undefined;\n", "'first'"]])
-
-const widened = (member: string): string =>
-  WIDENED_OPTIONS.has(member) ? member.replace(';', ` | ${WIDENED_OPTIONS.get(member)};`) : member
 
 const PRELUDE = `type Assignable<From extends To, To> = [From, To]
 type Members<T> = T extends unknown ? keyof T : never
@@ -118,7 +111,7 @@ function rewrite(declaration: Declaration, exported: PublicExport | undefined): 
   const { kind, name, text } = declaration
   if (kind === 'interface') {
     const { head, members } = bodyOf(declaration)
-    return `${head}${withStrictMethods(members.map(widened), name + argumentsOf(declaration))}}\n`
+    return `${head}${withStrictMethods(members, name + argumentsOf(declaration))}}\n`
   }
   if (OPAQUE_CLASSES.has(name)) return `export type ${name} = any;\n`
   if (exported === undefined) return text.replace('    #private;\n', '')
@@ -147,7 +140,7 @@ function checksOf(
   const aliased = kind === 'type' ? / = (\w+)(<.*>)?;\n$/.exec(text)?.[1] : undefined
   const isConstructible = !isNominal(declaration) && !nominalNames.has(aliased ?? '')
   return {
-    use: [RELAXED_TYPES.has(name) ? `Required<${today}>` : today, released],
+    use: [today, released],
     members: [`Members<${released}>`, `Members<${today}>`],
     ...(isConstructible && { construct: [released, today] }),
     ...(kind === 'class' && !isTypeOnly && { instantiate }),
