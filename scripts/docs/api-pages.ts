@@ -26,7 +26,7 @@ const APIS: readonly Api[] = [
     entryPoints: ['src/client/index.ts', 'src/client/adapters/keyv.ts', 'src/client/adapters/unstorage.ts'],
     pages: {
       'client-api.md': {
-        'The client': /#(?:Client|(?:Tls)?ClientOptions|RecoveryState)$|connection-events/,
+        'The client': /#(?:Client|(?:Tls)?ClientOptions|ShutdownOptions|RecoveryState)$|connection-events/,
         'Shared options': /#(?:(?:Call|Noted|Recovery|Read|Range)Options|WriteConditions|Lifetime|FenceOption)$/,
         Errors: /errors/,
       },

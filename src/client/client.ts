@@ -13,6 +13,7 @@ import { ShardSet } from './cluster/shards.ts'
 import { findStores } from './cluster/store-endpoints.ts'
 import { parseEndpoints } from './connection/endpoint-address.ts'
 import { jsonRequest } from './connection/requests.ts'
+import { checkAmount } from './options/commands.ts'
 import { checkedJsonText } from './options/json-text.ts'
 import type { ClientCore } from './core.ts'
 import {
@@ -69,6 +70,7 @@ import type {
   ReplaceMemberOptions,
   RevertOptions,
   ScanOptions,
+  ShutdownOptions,
   StoreOptions,
 } from './options/options.ts'
 import { checkScope } from './options/scope-check.ts'
@@ -80,6 +82,8 @@ import {
   type RegistrationOptions,
   type UpdatableRegistration,
 } from './coordination/registration.ts'
+import { runOnce, type RunOnceOptions } from './coordination/run-once.ts'
+import { asLockedCall, Drain } from './sessions/drain.ts'
 import { Semaphore } from './coordination/semaphore.ts'
 import { type Defaults, Settings, type SettingsOptions } from './settings/settings.ts'
 import type { AddResult, DeleteRangeResult } from './keys/results.ts'
@@ -97,6 +101,9 @@ import { withoutUndefined } from '../lib/objects.ts'
 
 /** An undefined argument stands for a prefix that is missing, unlike an omitted one. */
 const absentRange = ({ length }: IArguments): RangeOptions => (length === 0 ? {} : { prefix: undefined })
+
+/** With the two seconds of `close`, this fits into the ten that Docker allows. */
+const GRACE_MS_DEFAULT = 7_000
 
 /** The clients of a sharded store. */
 export type Shards = ShardSet<Client>
@@ -129,6 +136,7 @@ export class Client {
   /** The open clients that `store` and `shards` have returned. */
   readonly #children = new Set<Client>()
   #parent: Client | undefined
+  #shutdown: Promise<boolean> | undefined
   /** Manages accounts, roles and tokens. */
   readonly auth: ClientAuth
   /** Lists, creates, moves and drops stores. */
@@ -244,9 +252,11 @@ export class Client {
 
   /**
    * Atomically adds to a counter, a key whose value is a decimal 64-bit integer. A missing key counts as 0. Rejects
-   * with NOT_A_NUMBER if the value is not such an integer or the sum overflows.
+   * with NOT_A_NUMBER if the value is not such an integer or the sum overflows. Count money in whole units, such as
+   * cents.
    */
   add(key: Key, by: bigint | number = 1, options: AddOptions = NO_OPTIONS): Promise<AddResult> {
+    checkAmount(arguments, 1)
     return writes.step(this.#core, key, () => op.add(key, by), options)
   }
 
@@ -328,7 +338,7 @@ export class Client {
    * outcome is `unknown`.
    */
   async revert(keys: PastKeys, options: RevertOptions): Promise<RevertResult> {
-    return revert(this.#core, keys, options)
+    return this.#core.drain.write('revert', () => revert(this.#core, keys, options))
   }
 
   // Transactions
@@ -352,7 +362,8 @@ export class Client {
   async txnDocument(document: object, options: NotedOptions = {}): Promise<Readonly<Record<string, unknown>>> {
     checkOptions(options, ALLOWED.noted)
     checkObject(document, 'the document of a transaction')
-    return this.#core.runWrite(jsonRequest('txn', '/v1/txn', document, parseNodeJson), options)
+    const request = jsonRequest('txn', '/v1/txn', document, parseNodeJson)
+    return this.#core.drain.write('txn', () => this.#core.runWrite(request, options))
   }
 
   /**
@@ -364,7 +375,7 @@ export class Client {
     body: (transaction: Transaction) => Promise<T> | T,
     options: TransactionOptions = {},
   ): Promise<T> {
-    return runOptimisticTransaction(this.#core, body, options)
+    return this.#core.drain.write('transaction', () => runOptimisticTransaction(this.#core, body, options))
   }
 
   // Watches and settings
@@ -483,7 +494,33 @@ export class Client {
    */
   async withLock<T>(name: Key, body: (lock: Lock) => Promise<T> | T, options: LockOptions = {}): Promise<T> {
     checkFunction(body, 'the second argument of withLock(name, fn, options)')
-    return runLocked(await this.lock(name, options), body, options.timeoutMs)
+    const { drain } = this.#core
+    const start = (lock: Lock): Promise<T> => {
+      drain.admit('withLock')
+      return asLockedCall(() => body(lock))
+    }
+    const run = async (): Promise<T> => runLocked(await this.lock(name, options), start, options.timeoutMs)
+    const running = run()
+    drain.track(running)
+    return await running
+  }
+
+  /**
+   * Calls `body` unless some client has already completed this job for this slot, such as a date. Resolves with true if
+   * this call has completed it, and with false if it was already done. The job runs under the lock `cron/JOB`, and its
+   * completion is recorded in the key `cron/JOB/SLOT`.
+   * - The call waits while another client runs the job, and during an outage.
+   * - If `body` throws, the call rejects and the next caller runs the job. After a retryable `ClientError` or the loss
+   *   of the lock, the call tries again instead.
+   * - A job that is interrupted runs again, so make it safe to run twice, and pass the lock as `fence` to its writes.
+   */
+  runOnce(
+    job: string,
+    slot: string | number,
+    body: (lock: Lock) => unknown,
+    options: RunOnceOptions = {},
+  ): Promise<boolean> {
+    return runOnce(this.#core, (...call) => this.withLock(...call), { job, slot, body }, options)
   }
 
   /** Reads the holder and the waiters of a lock. */
@@ -673,7 +710,8 @@ export class Client {
   // Closing
 
   /**
-   * Closes the client, and the clients that `store` and `shards` returned. Closing twice has no effect.
+   * Closes the client, and the clients that `store` and `shards` returned. Closing twice has no effect. To let
+   * running work finish first, call `shutdown` instead.
    * - Pending calls reject with CLOSED. A write that was already sent may still be applied, so await writes first.
    * - `for await` loops over watches end normally. Those over scans, backups and observers throw CLOSED.
    * - The client removes its lock waiters, registered keys and election candidates from the store. This delays `close`
@@ -685,6 +723,29 @@ export class Client {
     const children = [...this.#children].map((child) => child.close())
     await this.#core.close(children)
     if (this.#parent !== undefined) this.#parent.#children.delete(this)
+  }
+
+  /**
+   * Lets running work finish, and then closes the client and the clients that `store` and `shards` returned. Resolves
+   * with true if everything has finished within `graceMs`, and with false otherwise.
+   * - It closes registrations, and aborts the signals of `lead` functions. Waiters and new locked work fail with CLOSED,
+   *   unless a running `withLock` or `runOnce` function has started them.
+   * - It waits for `withLock`, `runOnce` and `lead` functions, and releases each lock after its function has returned.
+   *   Other calls keep working meanwhile.
+   * - It then rejects new writes with CLOSED, and waits for the pending ones.
+   * - It does not release or wait for any other lock, permit or lease. They expire after the client is closed.
+   *
+   * A second call returns the result of the first. To end the wait early, call `close`.
+   */
+  async shutdown(options: ShutdownOptions = {}): Promise<boolean> {
+    checkOptions(options, ALLOWED.shutdown)
+    const { graceMs = GRACE_MS_DEFAULT } = options
+    this.#shutdown ??= Drain.run(() => this.#drains(), this.#core.context.clock, graceMs).finally(() => this.close())
+    return this.#shutdown
+  }
+
+  #drains(): [Drain, ...Drain[]] {
+    return [this.#core.drain, ...[...this.#children].flatMap((child) => child.#drains())]
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -700,6 +761,7 @@ export class Client {
     return all.map((store) => {
       const child = new Client({ ...settings, endpoints: store.endpoints }, expecting(storePorts(this.#ports), store))
       child.#parent = this
+      child.#core.drain.follow(this.#core.drain)
       this.#children.add(child)
       return child
     })

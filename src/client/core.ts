@@ -25,11 +25,18 @@ import type { CallOptions } from './options/options.ts'
 import { checkText } from './options/option-checks.ts'
 import { WriteChecks } from './options/write-checks.ts'
 import type { WriteOutcome } from './sessions/pending-write.ts'
-import { isRejection, preconditionError, rejectionError, unexpectedResultError } from './errors/result-errors.ts'
+import {
+  isRejection,
+  preconditionError,
+  rejectionError,
+  subjectOf,
+  unexpectedResultError,
+} from './errors/result-errors.ts'
 import { ReadBatcher } from './calls/read-batcher.ts'
 import { changesKeys, metadataQuery, ChangeMetadataSource, type AnnotatedCommand } from './sessions/change-metadata.ts'
 import type { RequestKind } from './connection/retry-policy.ts'
 import type { SessionWriter } from './sessions/session-writer.ts'
+import { Drain } from './sessions/drain.ts'
 import { ReleaseOrder } from './sessions/release-order.ts'
 import { WriteOrder } from './sessions/write-order.ts'
 import { CallQueue, type CallQueueLimits } from './calls/call-queue.ts'
@@ -64,6 +71,7 @@ export class ClientCore implements CallHost {
   needsJsonPages = false
   readonly order: WriteOrder = new WriteOrder(this)
   readonly releases: ReleaseOrder = new ReleaseOrder(this)
+  readonly drain = new Drain()
   #isClosed = false
   /** Work that removes something from the store when the client is closed. */
   readonly #finishing = new Set<Promise<void>>()
@@ -108,8 +116,10 @@ export class ClientCore implements CallHost {
     const settings = { timeout, signal: options.signal, only }
     this.assertOpen()
     if (request.isApart === true) return this.track(new Call(this.context, request, settings))
-    if (!this.#queue.mustWait) return this.#runNow(request, settings)
-    return this.#queue.wait(request.name, options, () => this.#runNow(request, settings))
+    const running = this.#queue.mustWait
+      ? this.#queue.wait(request.name, options, () => this.#runNow(request, settings))
+      : this.#runNow(request, settings)
+    return request.kind === 'read' ? running : this.drain.write(request.name, () => running, true)
   }
 
   async #runNow<T>(request: ClientRequest<T>, settings: CallSettings): Promise<T> {
@@ -158,21 +168,30 @@ export class ClientCore implements CallHost {
    * before the command is sent. Commands that change keys start in the order of the calls.
    */
   async write(command: ClientCommand, options: WriteCallOptions, checking?: Promise<void>): Promise<AcceptedResult> {
+    this.#markHandled(checking)
+    // Renewals, releases and the commits of running transactions continue until the client is closed.
+    this.drain.beginWrite(options.name, options.isRepeatable === true || options.name === 'transaction')
+    try {
+      return await this.#write(command, options, checking)
+    } finally {
+      this.drain.endWrite()
+    }
+  }
+
+  #write(command: ClientCommand, options: WriteCallOptions, checking?: Promise<void>): Promise<AcceptedResult> {
     if (command.op === 'purge' && this.order.mustWait)
       return this.order.run(options, Promise.resolve(), (_, timeoutMs) =>
         this.#execute(command, { ...options, timeoutMs }),
       )
-    if (!changesKeys(command)) {
-      if (checking !== undefined) await checking
-      return this.#execute(command, options)
-    }
+    if (!changesKeys(command))
+      return checking?.then(() => this.#execute(command, options)) ?? this.#execute(command, options)
     const isPlain = this.metadata.isEmpty(options.note)
     if (checking === undefined && !this.order.mustWait) {
       if (isPlain) return this.#execute(command, options)
       const annotation = this.metadata.ifSupported(options.note)
       if (annotation !== undefined) return this.#execute({ ...command, annotation }, options)
     }
-    return this.writeWhenReady(
+    return this.#writeWhenReady(
       Promise.resolve(checking).then(() => command),
       options,
     )
@@ -180,6 +199,16 @@ export class ClientCore implements CallHost {
 
   /** Takes its position in the order of the calls now, and executes the command once it is known. */
   writeWhenReady(prepared: Promise<AnnotatedCommand>, options: WriteCallOptions): Promise<AcceptedResult> {
+    this.#markHandled(prepared)
+    return this.drain.write(options.name, () => this.#writeWhenReady(prepared, options))
+  }
+
+  /** If a shutdown rejects the write, nothing else awaits its preparation. */
+  #markHandled(preparing: Promise<unknown> | undefined): void {
+    if (this.drain.hasBegun) preparing?.catch(() => {})
+  }
+
+  #writeWhenReady(prepared: Promise<AnnotatedCommand>, options: WriteCallOptions): Promise<AcceptedResult> {
     const preparing = Promise.all([
       this.metadata.isEmpty(options.note) ? undefined : this.metadata.of(options),
       prepared,
@@ -200,11 +229,12 @@ export class ClientCore implements CallHost {
     const { name, isRepeatable = false } = options
     if (this.sessions === undefined || isRepeatable) {
       const kind = isRepeatable ? 'repeatable' : 'write'
-      return this.answer(name, await this.writeWithoutSession(command, { ...options, kind }))
+      return this.answer(name, await this.writeWithoutSession(command, { ...options, kind }), command)
     }
     const calledAtMs = this.context.clock.now()
     const written = await this.writeInSession(command, options)
-    return this.answer(name, isTooLarge(written) ? await writeInTwoPhases(this, command, options, calledAtMs) : written)
+    const outcome = isTooLarge(written) ? await writeInTwoPhases(this, command, options, calledAtMs) : written
+    return this.answer(name, outcome, command)
   }
 
   /** Executes a command in a separate request, without a session. */
@@ -249,12 +279,13 @@ export class ClientCore implements CallHost {
    * Unwraps the result of a write, or throws if the store rejected it. Call it from an `async` method so that the stack
    * trace includes the application's frames.
    */
-  answer(name: string, { result, attempts }: WriteOutcome): AcceptedResult {
+  answer(name: string, { result, attempts }: WriteOutcome, command?: ClientCommand): AcceptedResult {
     const first = result.kind === 'replayed' ? result.result : result
     this.context.store.observeRevision(first.revision)
     if (first.kind === 'replayed') throw unexpectedResultError(name, first)
-    if (first.kind === 'precondition-failed') throw preconditionError(name, first.currentRevision, attempts)
-    if (first.kind === 'refused') throw rejectionError(name, first.reason, attempts)
+    if (first.kind === 'precondition-failed')
+      throw preconditionError(subjectOf(name, command), first.currentRevision, attempts)
+    if (first.kind === 'refused') throw rejectionError(subjectOf(name, command, first.reason), first.reason, attempts)
     return first
   }
 
@@ -305,6 +336,7 @@ export class ClientCore implements CallHost {
   async close(others: readonly Promise<void>[] = []): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.drain.close()
     this.discovery?.close()
     this.context.endpoints.onCheckDue = undefined
     for (const resource of this.#resources) resource.close()

@@ -27,6 +27,7 @@ export type { Lease, LeaseOptions } from './coordination/lease.ts'
 export type { LeaseInfo } from './coordination/lease-info.ts'
 export type { Leader, Lock, LockInfo } from './coordination/lock.ts'
 export type { LockOptions } from './coordination/lock-queue.ts'
+export type { RunOnceOptions } from './coordination/run-once.ts'
 export type { CampaignOptions, Election, ObserveOptions } from './coordination/election.ts'
 export type { Leadership } from './coordination/leadership.ts'
 export type { Candidacy, LeadOptions } from './coordination/candidacy.ts'
@@ -64,6 +65,7 @@ export type {
   ReplaceMemberOptions,
   RevertOptions,
   ScanOptions,
+  ShutdownOptions,
   StoreOptions,
   WriteConditions,
 } from './options/options.ts'

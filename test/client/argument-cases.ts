@@ -41,7 +41,7 @@ export const VALID = {
   ...Object.fromEntries(
     Object.entries({
       number:
-        'timeoutMs ttlMs waitMs graceMs maxStaleMs minRevision revision ifRevision limit pageSize attempts inflightMax waitingMax port shards',
+        'timeoutMs ttlMs waitMs graceMs rememberMs maxStaleMs minRevision revision ifRevision limit pageSize attempts inflightMax waitingMax port shards',
       text: 'name note owner key prefix from cursor separator contentType token tokenFile by endpoints',
       boolean:
         'ifAbsent ifExists prev sessions strict reverse keysOnly initial values dryRun batches ignoreUnknownKeys fallbackToDefaults waitForCluster followAdvertised',
@@ -94,6 +94,8 @@ export const SUBJECTS = {
       revokeLease: [LEASE_ID, OPTIONS],
       lock: [KEY, OPTIONS],
       withLock: [KEY, FUNCTION, OPTIONS],
+      runOnce: [NAME, arg('slot', 'text', 'number', 'fraction'), FUNCTION, OPTIONS],
+      shutdown: [OPTIONS],
       lockInfo: [KEY, OPTIONS],
       election: [KEY],
       counter: [KEY],

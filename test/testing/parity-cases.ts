@@ -69,7 +69,7 @@ const lead = (c, p) =>
 
 export const CASES = {
   Client: {
-    ...withInstance((c) => c, ['lastRevision', 'isConnected', 'leaderName', 'close', DISPOSE]),
+    ...withInstance((c) => c, ['lastRevision', 'isConnected', 'leaderName', 'close', 'shutdown', DISPOSE]),
     endpoints: (c) => c.endpoints.length,
     on: listen('on'),
     once: listen('once'),
@@ -153,6 +153,7 @@ export const CASES = {
         () => c.lock(p),
         () => c.lock(p, { waitMs: 0 }),
       ),
+    runOnce: (c, p) => each(...['a', 'a', 'b', ''].map((slot) => () => c.runOnce(p, slot, () => {}))),
     withLock: (c, p) => c.withLock(p, (lock) => c.put(p, 'x', { fence: lock })),
     lockInfo: (c, p) =>
       each(

@@ -7,7 +7,7 @@
 // Any state can change to `ended`, which is final and releases everything.
 import { messageOf } from '../../lib/errors.ts'
 import { deferred } from '../../lib/deferred.ts'
-import { ClientError, UNKNOWN_HINT } from '../errors/client-error.ts'
+import { ClientError, shutdownError, UNKNOWN_HINT } from '../errors/client-error.ts'
 import type { RecoveryOptions } from '../options/options.ts'
 import { warn } from '../errors/warning.ts'
 import { failureOf } from './attempt.ts'
@@ -74,7 +74,7 @@ export interface SupervisedObject extends RecoveryOptions {
   readonly isDetached?: boolean
 }
 
-type Ending = 'closed' | 'aborted' | 'client closed'
+type Ending = 'closed' | 'aborted' | 'client closed' | 'shutdown'
 
 export class Supervisor implements AttemptOwner {
   readonly context: CallContext
@@ -290,8 +290,13 @@ export class Supervisor implements AttemptOwner {
     this.#end('closed')
   }
 
+  shutDown(): void {
+    this.#end('shutdown')
+  }
+
   /** The error for work that was interrupted because the object ended. */
   cancellation(): ClientError {
+    if (this.#ending === 'shutdown') return shutdownError(this.name)
     const facts = { outcome: 'not-applied', retryable: false } as const
     if (this.#ending === 'client closed')
       return new ClientError('CLOSED', `${this.name} was cancelled: the client was closed`, facts)

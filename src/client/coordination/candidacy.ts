@@ -45,6 +45,7 @@ export class Candidacy implements AsyncDisposable {
   #stoppedAtMs = -Infinity
 
   constructor(core: ClientCore, name: Key, work: Work, options: LeadOptions & { readonly value: Uint8Array }) {
+    core.drain.admit('lead')
     this.#core = core
     this.#subject = `the candidate in the election ${JSON.stringify(keyText(name))}`
     const supervisor = new Supervisor(core, { ...options, name: 'lead', subject: this.#subject })
@@ -58,6 +59,7 @@ export class Candidacy implements AsyncDisposable {
     }
     this.#ended = supervisor.endAfter(supervisor.run(attempt, policy))
     core.finishBeforeClosing(this.#ended)
+    core.drain.track(this.#ended, supervisor)
   }
 
   /** Whether this candidate leads now. */
@@ -65,7 +67,10 @@ export class Candidacy implements AsyncDisposable {
     return this.#leadership?.signal.aborted === false
   }
 
-  /** Resigns or leaves the queue. Aborts `leadership.signal`. Waits for `work` to return only if `graceMs` is set. */
+  /**
+   * Resigns or leaves the queue. Aborts `leadership.signal`. Waits for `work` to return only if `graceMs` is set or the
+   * client is shutting down.
+   */
   async close(): Promise<void> {
     this.#supervisor.close()
     await this.#ended
@@ -78,7 +83,8 @@ export class Candidacy implements AsyncDisposable {
   /** Runs `work` until the leadership ends, and then throws the reason. */
   async #lead(name: Key, held: HeldLock, work: Work, graceMs: number): Promise<never> {
     const supervisor = this.#supervisor
-    const { abortListeners, clock } = this.#core.context
+    const { context, drain } = this.#core
+    const { abortListeners, clock } = context
     const { lease } = held
     const stop = new AbortController()
     const leadership = (this.#leadership = new Leadership(this.#core, name, held, stop.signal))
@@ -89,24 +95,33 @@ export class Candidacy implements AsyncDisposable {
     if (lease.signal.aborted) onEnded()
     else if (supervisor.hasEnded) onClosed()
     supervisor.markLive()
+    let isRunning = false
     if (!stop.signal.aborted) {
       if (this.#calls.size > 0)
         supervisor.report(
           `the function of ${this.#subject} is called again, although its previous call is still running; it must return when leadership.signal is aborted`,
         )
       const stopped = new Promise<void>((resolve) => void abortListeners.add(stop.signal, resolve))
-      const call = this.#work(leadership, work, () => lease.abandon('the function of the leader failed'))
+      isRunning = true
+      const call = this.#work(leadership, work).then((hasFailed) => {
+        isRunning = false
+        if (hasFailed) lease.abandon('the function of the leader failed')
+      })
       this.#calls.add(call)
+      drain.track(call)
       void call.then(() => this.#calls.delete(call))
       await stopped
       // The lease is still being renewed, so nobody else is elected meanwhile.
       if (graceMs > 0 && !lease.signal.aborted) await this.#awaitReturn(graceMs, lease.signal)
-      if (graceMs > 0 && !lease.signal.aborted && this.#calls.size > 0)
+      if (drain.hasBegun) await waitFor(context, call, undefined, lease.signal)
+      else if (graceMs > 0 && !lease.signal.aborted && this.#calls.size > 0)
         supervisor.report(`${this.#subject} resigns, although its function is still running`)
     }
     this.#stoppedAtMs = clock.now()
     lease.abandon(CLOSED)
     for (const end of unlisten) end()
+    // A shutdown never hands over while the function is running. The leadership expires instead.
+    if (drain.hasBegun && isRunning) throw lease.signal.reason
     // The entry may have outlived the client's trust in it, and would delay the next leader by its TTL.
     const failure = await detached(() => discardLease(this.#core, lease, supervisor.timeoutMs))
     if (failure !== undefined) supervisor.report(`${this.#subject} has stopped leading, but could not resign`, failure)
@@ -119,15 +134,18 @@ export class Candidacy implements AsyncDisposable {
     if (ms > 0) await waitFor(context, Promise.all(this.#calls), context.timing.deadline(ms), signal)
   }
 
-  async #work(leadership: Leadership, work: Work, onFailure: () => void): Promise<void> {
+  /** Resolves with whether `work` has failed. */
+  async #work(leadership: Leadership, work: Work): Promise<boolean> {
     try {
       await work(leadership)
+      return false
     } catch (error) {
       // An operation that was aborted with the leadership's signal is the normal way for `work` to stop.
       const { aborted, reason } = leadership.signal
-      if (aborted && (error === reason || (error instanceof Error && error.cause === reason))) return
+      if (aborted && (error === reason || (error instanceof Error && error.cause === reason))) return false
+      if (this.#core.drain.hasBegun && hasCode(error, 'CLOSED')) return false
       this.#supervisor.report(`the function of ${this.#subject} failed`, error)
-      onFailure()
+      return true
     }
   }
 }

@@ -99,6 +99,7 @@ export class KeptRegistration implements UpdatableRegistration {
   constructor(core: ClientCore, key: Key, value: string | Uint8Array, options: RegistrationOptions) {
     checkOptions(options, ALLOWED.line)
     this.#put = this.#accepted = putCommand(key, value, {})
+    core.drain.admit('keepRegistered')
     this.#core = core
     this.#ttlMs = options.ttlMs
     this.#subject = `the registration of ${JSON.stringify(keyText(key))}`
@@ -107,6 +108,7 @@ export class KeptRegistration implements UpdatableRegistration {
     this.#supervisor = supervisor
     this.#ended = this.#run(supervisor.run(() => this.#attempt(), this.#policy))
     core.finishBeforeClosing(this.#ended)
+    core.drain.track(this.#ended, supervisor)
   }
 
   get ready(): Promise<void> {

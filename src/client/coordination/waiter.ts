@@ -81,9 +81,11 @@ export async function waitInQueue<T>(
   protocol: QueueProtocol<T>,
   options: WaiterOptions,
 ): Promise<{ turn: T; lease: Lease }> {
+  core.drain.admit(protocol.name)
   const supervisor = new Supervisor(core, { ...options, name: protocol.name, subject: protocol.subject })
   const waiting = new Waiter(core, supervisor, protocol, options).run()
   core.finishBeforeClosing(waiting)
+  core.drain.track(waiting, supervisor, true)
   // Without a signal, only `close` ends the wait, and it limits the time for the removal itself.
   if (options.signal === undefined) return waiting
   const settled = new AbortController()

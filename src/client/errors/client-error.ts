@@ -18,7 +18,7 @@ const CLIENT_CODES = {
   INVALID_VALUE: false,
   /** The caller's signal was aborted. */
   ABORTED: false,
-  /** The client was closed. */
+  /** The client was closed, or is shutting down. */
   CLOSED: false,
 } as const satisfies Record<string, boolean>
 
@@ -88,3 +88,9 @@ export const isRetryableClientCode = (code: keyof typeof CLIENT_CODES): boolean 
 /** Creates the error for a call that is rejected before anything is sent. */
 export const argumentError = (code: ErrorCode, message: string, details?: ClientErrorFacts['details']): ClientError =>
   new ClientError(code, message, { outcome: 'not-applied', retryable: false, details })
+
+export const shutdownError = (name: string): ClientError =>
+  new ClientError('CLOSED', `${name} was cancelled: the client is shutting down`, {
+    outcome: 'not-applied',
+    retryable: false,
+  })

@@ -34,6 +34,7 @@ const WARNINGS = {
     'this write can be applied before the watch that was just opened has started, which would miss it; await watcher.ready first',
   UNDEFINED_SCOPE:
     "the call covers every key of the store; if that is intended, omit the option, or pass an empty one, as in prefix: prefix ?? ''",
+  UNDEFINED_AMOUNT: 'the number to add is undefined, so add adds 1; pass the number, or 1 if that is intended',
   OMITTED_VALUE:
     'an entry that was read with keysOnly has an empty placeholder instead of its value; read it without keysOnly to use the value',
   LOSSY_KEY:

@@ -1,5 +1,6 @@
 // Converts rejected commands and unexpected results into ClientErrors.
 import type { CommandResult, RangeResult } from '../../api/command-results.ts'
+import type { ClientCommand, TxnOperation } from '../../api/commands.ts'
 import { ERRORS, type Outcome } from '../../api/errors.ts'
 import { REJECTIONS, type RejectionReason } from '../../api/rejections.ts'
 import { ClientError } from './client-error.ts'
@@ -14,6 +15,18 @@ export function rejectionError(name: string, reason: RejectionReason, attempts: 
     details: limit === undefined ? { reason } : { reason, limit },
     attempts,
   })
+}
+
+/** Names a rejected call. Names the keys of its additions too, if they are or may be the cause. */
+export function subjectOf(name: string, command: ClientCommand | undefined, reason?: RejectionReason): string {
+  if (command === undefined || (command.op !== 'add' && reason !== 'not-a-number')) return name
+  const keys = [...new Set(addedKeys(command))].map((key) => JSON.stringify(Buffer.from(key, 'latin1').toString()))
+  return `${command.op === 'add' ? name : `${name} with an add`} to ${keys.join(' or ')}`
+}
+
+function addedKeys(command: ClientCommand | TxnOperation): string[] {
+  if (command.op === 'txn') return [...command.success, ...command.failure].flatMap(addedKeys)
+  return command.op === 'add' ? [command.key] : []
 }
 
 export const isRejection = (result: CommandResult | undefined, reason: RejectionReason): boolean =>

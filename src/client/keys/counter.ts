@@ -1,9 +1,9 @@
 // A counter stored in one key as a decimal 64-bit integer.
 import { asBuffer } from '../../lib/bytes.ts'
 import { ClientError } from '../errors/client-error.ts'
-import { addCommand } from '../options/commands.ts'
+import { addCommand, checkAmount } from '../options/commands.ts'
 import type { ClientCore } from '../core.ts'
-import { keyString, type Key } from '../entries/keys.ts'
+import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { ALLOWED, toleratedOptions } from '../options/option-checks.ts'
 import type { CallOptions, NotedOptions } from '../options/options.ts'
 import { addResult } from './results.ts'
@@ -24,6 +24,7 @@ export class Counter {
    * Adds to the counter and resolves with its new value. If all callers add positive numbers, each gets a unique value.
    */
   async add(by: bigint | number = 1, options: NotedOptions = {}): Promise<bigint> {
+    checkAmount(arguments, 0)
     const command = addCommand(this.key, by)
     const { checks } = this.#core
     const valid = toleratedOptions(checks, options, ALLOWED.noted)
@@ -40,9 +41,13 @@ export class Counter {
     const text = entry === undefined ? '0' : asBuffer(entry.value).toString('latin1')
     const value = /^-?\d{1,19}(?:\r?\n)?$/.test(text) ? BigInt(text) : undefined
     if (value !== undefined && BigInt.asIntN(64, value) === value) return value
-    throw new ClientError('NOT_A_NUMBER', 'the value of this key is not a decimal 64-bit integer', {
-      outcome: 'not-applied',
-      retryable: false,
-    })
+    throw new ClientError(
+      'NOT_A_NUMBER',
+      `the value of ${JSON.stringify(keyText(this.key))} is not a decimal 64-bit integer`,
+      {
+        outcome: 'not-applied',
+        retryable: false,
+      },
+    )
   }
 }

@@ -11,8 +11,9 @@ import {
 } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
-import { argumentError } from '../errors/client-error.ts'
-import { boundString, keyString, LONE_SURROGATE, type Key } from '../entries/keys.ts'
+import { argumentError, type ClientError } from '../errors/client-error.ts'
+import { warnOfMisuse } from '../errors/misuse.ts'
+import { boundString, keyString, keyText, LONE_SURROGATE, type Key } from '../entries/keys.ts'
 import { checkEmptyValue } from '../entries/placeholders.ts'
 import { checkConditions, checkLifetime, leaseIdOf } from './option-checks.ts'
 import type {
@@ -61,15 +62,24 @@ export function deleteRangeCommand(options: DeleteRangeOptions): DeleteRangeComm
 const INTEGER = /^\s*(?:[+-]?\d+|0x[\da-f]+)\s*$/i
 
 export function addCommand(key: Key, by: bigint | number): AddCommand {
+  const invalid = (problem: string): ClientError =>
+    argumentError('BAD_PARAMETER', `the number to add to ${JSON.stringify(keyText(key))} ${problem}`)
+  const name = keyString(key)
   // Numeric text is accepted for the sake of existing applications.
   if (typeof by !== 'bigint' && typeof by !== 'number' && !(typeof by === 'string' && INTEGER.test(by)))
-    throw argumentError('BAD_PARAMETER', `the number to add must be a number or a bigint, not ${typeof by}`)
-  if (typeof by === 'number' && !Number.isSafeInteger(by))
-    throw argumentError('BAD_PARAMETER', 'the number to add must be a safe integer; use a bigint for larger values')
+    throw invalid(`must be a number or a bigint, not ${typeof by}`)
+  if (typeof by === 'number' && !Number.isSafeInteger(by)) {
+    const advice = Number.isInteger(by) ? 'use a bigint for larger values' : 'count in whole units, such as cents'
+    throw invalid(`must be a safe integer, not ${by}${Number.isFinite(by) ? `; ${advice}` : ''}`)
+  }
   const number = BigInt(by)
-  if (BigInt.asIntN(64, number) !== number)
-    throw argumentError('BAD_PARAMETER', 'the number to add must fit in a signed 64-bit integer')
-  return { op: 'add', key: keyString(key), by: number, condition: NO_CONDITION }
+  if (BigInt.asIntN(64, number) !== number) throw invalid('must fit in a signed 64-bit integer')
+  return { op: 'add', key: name, by: number, condition: NO_CONDITION }
+}
+
+/** Checks the arguments of an `add` method. A default parameter cannot tell an undefined amount from an omitted one. */
+export function checkAmount(given: IArguments, position: number): void {
+  if (given.length > position && given[position] === undefined) warnOfMisuse('UNDEFINED_AMOUNT')
 }
 
 /** Converts range options to a key range. With no prefix and no bounds, the range covers all keys. */

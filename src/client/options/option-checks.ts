@@ -91,6 +91,8 @@ export const ALLOWED = {
   line: new Set<string>([...RECOVERY, 'ttlMs']),
   campaign: new Set<string>([...RECOVERY, 'ttlMs', 'waitMs', 'owner']),
   lead: new Set<string>([...RECOVERY, 'ttlMs', 'owner', 'graceMs']),
+  runOnce: new Set<string>([...RECOVERY, 'ttlMs', 'owner', 'rememberMs']),
+  shutdown: new Set<string>(['graceMs']),
 } as const
 
 /** The default for `options` parameters. It is recognized by identity, so calls without options skip validation. */
@@ -198,6 +200,7 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'timeoutMs':
       return durationExpectation(value, 1, WIRE_LIMITS.timeoutMsMax)
     case 'ttlMs':
+    case 'rememberMs':
       if (typeof value === 'number' && value > WIRE_LIMITS.ttlMsMax)
         return `at most ${WIRE_LIMITS.ttlMsMax} (milliseconds)`
       return isIntegerInRange(value, 1, WIRE_LIMITS.ttlMsMax) ? undefined : 'a positive integer (milliseconds)'

@@ -329,3 +329,11 @@ export const DEFAULTS = {
   inflightMax: 10_000,
   waitingMax: 100_000,
 } as const
+
+export interface ShutdownOptions {
+  /**
+   * Maximum time to wait for running work, in milliseconds. The client is then closed, which aborts the signals of all
+   * locks and leases, and can take two more seconds. Default: 7,000.
+   */
+  readonly graceMs?: number | undefined
+}

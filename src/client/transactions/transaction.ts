@@ -6,7 +6,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { argumentError, ClientError } from '../errors/client-error.ts'
-import { addCommand, deleteCommand, fenceOf, putCommand } from '../options/commands.ts'
+import { addCommand, checkAmount, deleteCommand, fenceOf, putCommand } from '../options/commands.ts'
 import { TRANSACTION_FRAME } from '../options/bypass-check.ts'
 import { checkedJsonText } from '../options/json-text.ts'
 import { reportMisuse } from '../errors/misuse.ts'
@@ -177,6 +177,7 @@ export class Transaction {
   add(key: Key, by: bigint | number = 1): void {
     if (arguments[2] !== undefined)
       throw argumentError('BAD_PARAMETER', 'tx.add takes a key and a number, but no options')
+    checkAmount(arguments, 1)
     const operation = addCommand(key, by)
     const earlier = this.#writes.get(operation.key)?.operation
     if (earlier !== undefined && earlier.op !== 'add') throw addAfterWrite(key)

@@ -1,0 +1,137 @@
+// The work that a graceful shutdown stops or waits for. A client passes through three phases:
+//
+//   open ──► draining ──► flushing
+//
+// While it is draining, only running `withLock` functions may start locked work. Once all locked work has ended, it is
+// flushing: it rejects new writes, so that a steady stream of them cannot keep the pending ones from ever reaching zero.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { ClientClock } from '../connection/transport.ts'
+import { shutdownError } from '../errors/client-error.ts'
+
+interface LockedCall {
+  isRunning: boolean
+}
+
+/** Tells nested locks from new ones. All clients share it, because a function may take locks in several stores. */
+const LOCKED_CALL = new AsyncLocalStorage<LockedCall>()
+let lockedCalls = 0
+
+/** Calls the function of `withLock`. */
+export async function asLockedCall<T>(body: () => Promise<T> | T): Promise<T> {
+  const call = { isRunning: true }
+  lockedCalls++
+  try {
+    return await LOCKED_CALL.run(call, body)
+  } finally {
+    call.isRunning = false
+    // Before Node.js 24, an enabled storage slows down every promise in the process.
+    if (--lockedCalls === 0) LOCKED_CALL.disable()
+  }
+}
+
+interface Stoppable {
+  shutDown(): void
+}
+
+export class Drain {
+  #phase: 'open' | 'draining' | 'flushing' = 'open'
+  #isClosed = false
+  #work = 0
+  #writes = 0
+  /** The objects that have not been told to stop, each with the function that protects it for as long as it runs. */
+  readonly #objects = new Map<Stoppable, LockedCall | undefined>()
+  readonly #listeners = new Set<() => void>()
+
+  get hasBegun(): boolean {
+    return this.#phase !== 'open'
+  }
+
+  /** Throws if a shutdown forbids the caller to start locked work or a registration. */
+  admit(name: string): void {
+    if (this.#phase === 'open' || (this.#phase === 'draining' && LOCKED_CALL.getStore()?.isRunning === true)) return
+    throw shutdownError(name)
+  }
+
+  /** Makes a shutdown wait for `work`, and stop the object that does it. Nested waiters are not stopped. */
+  track(work: Promise<unknown>, object?: Stoppable, isWaiter = false): void {
+    this.#work++
+    if (object !== undefined) this.#objects.set(object, isWaiter || this.hasBegun ? LOCKED_CALL.getStore() : undefined)
+    const end = (): void => {
+      this.#work--
+      if (object !== undefined) this.#objects.delete(object)
+      this.#notify()
+    }
+    work.then(end, end)
+  }
+
+  /** Pair it with `endWrite`. `continues` marks a step of a call that was admitted earlier. */
+  beginWrite(name: string, continues = false): void {
+    if (this.#phase === 'flushing' && !continues) throw shutdownError(name)
+    this.#writes++
+  }
+
+  endWrite(): void {
+    if (--this.#writes === 0) this.#notify()
+  }
+
+  /** Runs a write between `beginWrite` and `endWrite`, at the cost of another promise. */
+  async write<T>(name: string, start: () => Promise<T>, continues = false): Promise<T> {
+    this.beginWrite(name, continues)
+    try {
+      return await start()
+    } finally {
+      this.endWrite()
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#notify()
+  }
+
+  /** Makes the client of a store, opened during a shutdown, a part of it. */
+  follow(parent: Drain): void {
+    this.#phase = parent.#phase
+    for (const listener of parent.#listeners) this.#listeners.add(listener)
+  }
+
+  /**
+   * Drains a client and those of its stores together, because a function may use all of them. Resolves with true when
+   * they are idle, and with false if the time is up or the first one is closed before that.
+   */
+  static run(family: () => readonly [Drain, ...Drain[]], clock: ClientClock, graceMs: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const check = (): void => {
+        const all = family()
+        for (const drain of all) drain.#stopObjects()
+        const hasWork = all.some((drain) => drain.#work > 0)
+        if (!hasWork) for (const drain of all) drain.#phase = 'flushing'
+        const isIdle = !hasWork && all.every((drain) => drain.#writes === 0)
+        if (isIdle || all[0].#isClosed) end(isIdle)
+      }
+      const end = (isIdle: boolean): void => {
+        timer.cancel()
+        for (const drain of family()) drain.#listeners.delete(check)
+        resolve(isIdle)
+      }
+      const timer = clock.after(graceMs, () => end(false))
+      for (const drain of family()) {
+        if (drain.#phase === 'open') drain.#phase = 'draining'
+        drain.#listeners.add(check)
+      }
+      check()
+    })
+  }
+
+  #stopObjects(): void {
+    for (const [object, caller] of this.#objects) {
+      if (caller?.isRunning === true) continue
+      this.#objects.delete(object)
+      object.shutDown()
+    }
+  }
+
+  #notify(): void {
+    if (this.hasBegun) for (const listener of this.#listeners) listener()
+  }
+}
