@@ -122,6 +122,22 @@ describe('a mirror', () => {
     expect([mirror.get('a').text(), mirror.revision, node.revisions().at(-1)]).toEqual(['w', 4, 5])
   })
 
+  test.each([
+    ['another ID', 'main 2', 5],
+    ['no ID yet', 'main', 5],
+    ['a lower revision', 'main 1', 4],
+  ])('is listed again by refresh if the store has %s', async (_, store, revision) => {
+    const history = { revision, historyFrom: 0, changes: [], more: false }
+    const listing = page(revision, [entry('new', 2)])
+    // A lower revision is confirmed by one more read.
+    const { node, mirror } = await mirrored(history, listing, listing)
+    Object.assign(node, { store, revision })
+    const keys = mirror.refresh().then(() => [...mirror.keys()])
+    await node.pass(500)
+    await node.send({ event: 'progress', revision })
+    expect(await keys).toEqual(['new'])
+  })
+
   test('removes a key that only an abandoned listing contained', async () => {
     const gone = problemResponse('COMPACTED', 410, { retryable: false })
     const { node, mirror } = await mirrored(page(9, [entry('a', 2)], 'next'), gone, page(12, [entry('b', 3)]))

@@ -100,6 +100,12 @@ const JOBS = {
     return () => Promise.all([event, client.put(name, '')])
   },
   'loading `settings`': call((client) => client.settings('app/', { size: 1 })),
+  '`refresh` of settings or a mirror': async (client, name) => {
+    const mirror = client.mirror('many/1')
+    await mirror.ready
+    await client.put(name, '')
+    return () => mirror.refresh()
+  },
   'loading a `mirror` of 10,000 keys': call((client) => client.mirror('many/').ready),
   '`list` of 10,000 keys': call((client) => drain(client.list('many/'))),
   '`list` of 10,000 keys with `pageSize: 10_000`': call((client) => drain(client.list('many/', { pageSize: 10_000 }))),

@@ -54,6 +54,9 @@ export class ObjectAttempts {
   readonly #retries: Retries
   /** The latest attempt, unless it has failed. */
   #current: Attempt | undefined
+  /** `hurry` has cancelled the latest attempt, so no pause follows its failure. */
+  #isHurried = false
+  #endPause: (() => void) | undefined
 
   constructor(owner: AttemptOwner) {
     this.#owner = owner
@@ -131,6 +134,20 @@ export class ObjectAttempts {
     })
   }
 
+  /**
+   * Starts the next attempt immediately, because the application waits for data that the cluster is known to have. An
+   * attempt of an object that is not live continues, because it may need a long time to catch up.
+   */
+  hurry(): void {
+    this.#endPause?.()
+    const attempt = this.#current
+    if (this.#owner.state !== 'live' || attempt === undefined) return
+    this.#current = undefined
+    this.#isHurried = true
+    attempt.doubted()
+    attempt.cancellation.cancel()
+  }
+
   /** Waits for an attempt that another object may have started, as long as this object would wait for its own. */
   awaitShared<T>(shared: Promise<T>): Promise<T> {
     const cancellation = new Cancellation()
@@ -200,6 +217,9 @@ export class ObjectAttempts {
     // Silence may mean that the retries of others overload the cluster. After a long outage, renewals must go first.
     const windows = failure?.kind === 'broken' || state === 'degraded' ? failures : 1
     const ms = Math.max(backoffMs, isSpread ? context.timing.reconnectJitterMs(windows, leftMs) : 0)
-    return ms > 0 ? pause(context, ms, signal) : undefined
+    const isSkipped = ms === 0 || this.#isHurried
+    this.#isHurried = false
+    if (isSkipped) return undefined
+    return new Promise((resolve) => void pause(context, ms, signal).then((this.#endPause = resolve)))
   }
 }

@@ -5,8 +5,8 @@ import { deferred } from '../../lib/deferred.ts'
 import { isRecord, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { follow, type WatchEvent } from '../watches/change-feed.ts'
+import { CopyPosition } from '../watches/copy-position.ts'
 import { getRequest } from '../connection/requests.ts'
-import { pause } from '../connection/pause.ts'
 import {
   retryAll,
   retryUntilTimeout,
@@ -98,8 +98,7 @@ export class Settings<D extends object> implements AsyncDisposable {
   readonly #unknown: UnknownSettings | undefined
   readonly #supervisor: Supervisor
   readonly #listeners = new Set<SettingsListener<D>>()
-  /** Calls to `set` that are waiting for `values` to reach a revision. */
-  readonly #waiting = new Map<AbortController, number>()
+  readonly #position: CopyPosition
   #states: ReadonlyMap<SettingDefinition, State> = new Map()
   #values: SettingValues<D> | undefined
   #revision = -1
@@ -128,6 +127,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     const subject = `the settings under ${this.#prefix}`
     const clock = inBackground(core.context.clock)
     this.#supervisor = new Supervisor(core, { ...options, name: 'settings', subject, clock })
+    this.#position = new CopyPosition(core, this.#supervisor, this.#prefix)
   }
 
   /** @internal */
@@ -182,7 +182,15 @@ export class Settings<D extends object> implements AsyncDisposable {
     )
     const command = Promise.all(puts).then((success): TxnCommand => ({ op: 'txn', compares: [], success, failure: [] }))
     const { revision } = await this.#core.writeWhenReady(command, { ...options, name: 'txn' })
-    await this.#waitForRevision(revision, deadline.atMs, options.signal)
+    await this.#position.wait(() => this.#revision >= revision, deadline.leftMs, options.signal)
+  }
+
+  /**
+   * Resolves once `values` reflects every write that was acknowledged before this call. It normally takes
+   * one round trip. Rejects if that is not possible within the timeout, or if the settings are closed.
+   */
+  refresh(options: CallOptions = {}): Promise<void> {
+    return this.#position.refresh(options)
   }
 
   /**
@@ -211,22 +219,6 @@ export class Settings<D extends object> implements AsyncDisposable {
     return changed.length === this.#settings.length && changed.some(isKept)
   }
 
-  /** Resolves when `values` reaches the revision, or at `endMs` at the latest. */
-  async #waitForRevision(revision: number, endMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const { context } = this.#core
-    if (this.#revision >= revision || this.#supervisor.hasEnded || signal?.aborted === true) return
-    const applied = new AbortController()
-    this.#waiting.set(applied, revision)
-    const unlisten = signal && context.abortListeners.add(signal, () => applied.abort())
-    await pause(context, Math.max(0, endMs - context.clock.now()), applied.signal)
-    unlisten?.()
-    this.#waiting.delete(applied)
-  }
-
-  #wake(revision: number): void {
-    for (const [applied, awaited] of this.#waiting) if (awaited <= revision) applied.abort()
-  }
-
   /** Rejects if the initial load fails. After that, every failure is retried until the settings are closed. */
   async #open(): Promise<void> {
     const supervisor = this.#supervisor
@@ -247,10 +239,7 @@ export class Settings<D extends object> implements AsyncDisposable {
       await this.#follow(policy)
     }
     // Only the initial load can fail, and `ready` then rejects with the same error.
-    this.#ended = supervisor
-      .endAfter(run())
-      .catch(() => {})
-      .then(() => this.#wake(Infinity))
+    this.#ended = supervisor.endAfter(run()).catch(() => {})
     await Promise.race([supervisor.ready, fallback.promise])
   }
 
@@ -270,7 +259,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     return follow(
       this.#core,
       this.#supervisor,
-      { prefix: this.#prefix, isBackground: true, policy },
+      { prefix: this.#prefix, isBackground: true, policy, position: this.#position },
       {
         restart: () => {
           entries.clear()
@@ -308,7 +297,6 @@ export class Settings<D extends object> implements AsyncDisposable {
     this.#revision = revision
     if (previous !== undefined && values !== previous)
       for (const listener of this.#listeners) this.#supervisor.notify(listener, values, previous)
-    this.#wake(revision)
   }
 
   /** `isListed` is true after a full listing, when changes (including the last valid value) may have been missed. */

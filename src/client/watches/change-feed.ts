@@ -19,6 +19,7 @@ import { keyString, keyText, type Key } from '../entries/keys.ts'
 import type { PageOptions, RangeOptions } from '../options/options.ts'
 import { keyParameter, pageRequest, rangeQuery } from '../keys/listing.ts'
 import type { Page } from '../keys/pages.ts'
+import type { CopyPosition } from './copy-position.ts'
 import { HeadTracker } from './head-tracker.ts'
 import { PageSizer } from './page-sizer.ts'
 
@@ -58,6 +59,8 @@ export interface FeedOptions extends RangeOptions {
    * only in a store that is certainly the same.
    */
   readonly isFollower?: boolean
+  /** Is told of each revision once the consumer has handled all of its events. */
+  readonly position?: CopyPosition | undefined
 }
 
 const HEADERS = { [HEARTBEAT_HEADER.toLowerCase()]: 'true' }
@@ -142,6 +145,7 @@ export class ChangeFeed {
         else if (!hasHeartbeat && heads.isAtHead) heads.report(number, modifiedAtMs(document))
         yield change
       }
+      this.#options.position?.reach(this.revision!, this.#store)
       // After `lagging`, the node closes the stream. Unknown events are ignored.
       if (heads !== undefined) this.#checkCurrent(heads)
     }
@@ -199,6 +203,7 @@ export class ChangeFeed {
     this.#listing = undefined
     this.#next = position.revision + 1
     yield { kind: 'sync', revision: position.revision }
+    this.#options.position?.reach(position.revision, this.#store)
     if (isFollower === true && head > position.revision) this.#supervisor.markLoaded()
     else this.#supervisor.markLive()
   }
@@ -290,7 +295,10 @@ export interface Follower {
 export function follow(
   core: ClientCore,
   supervisor: Supervisor,
-  { policy, ...options }: Pick<FeedOptions, 'prefix' | 'keysOnly' | 'isBackground'> & { readonly policy: ErrorPolicy },
+  {
+    policy,
+    ...options
+  }: Pick<FeedOptions, 'prefix' | 'keysOnly' | 'isBackground' | 'position'> & { readonly policy: ErrorPolicy },
   follower: Follower,
 ): Promise<void> {
   let feed: ChangeFeed | undefined

@@ -16,8 +16,9 @@ import type { Entry } from '../entries/entry.ts'
 import { omitValues } from '../entries/placeholders.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkFunction, checkOptions } from '../options/option-checks.ts'
-import type { RecoveryOptions } from '../options/options.ts'
+import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 import { follow } from './change-feed.ts'
+import { CopyPosition } from './copy-position.ts'
 
 export interface MirrorOptions extends RecoveryOptions {
   /** If true, `ready` stays pending during an outage at startup, instead of rejecting after `timeoutMs`. */
@@ -96,6 +97,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
   readonly #entries = new Map<KeyString, Entry>()
   readonly #listeners = new Set<MirrorListener>()
   readonly #ended: Promise<void>
+  readonly #position: CopyPosition
   /** The changes of a listing or a transaction that has not arrived completely. */
   readonly #held = new Map<KeyString, HeldChange>()
   #revision = 0
@@ -106,10 +108,12 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     const object = { ...options, name: 'mirror', subject }
     try {
       this.#supervisor = new Supervisor(core, object)
+      this.#position = new CopyPosition(core, this.#supervisor, prefix)
       this.#ended = this.#run(core, prefix, options)
     } catch (error) {
       // If the client is closed or has no free slot, the mirror fails like one that cannot be loaded.
       this.#supervisor = new Supervisor(core, { ...object, isNested: true })
+      this.#position = new CopyPosition(core, this.#supervisor, prefix)
       this.#ended = this.#supervisor.endAfter(Promise.reject(error))
     }
     // Callers need not await this promise, so a failure must not become an unhandled rejection.
@@ -193,6 +197,18 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     return () => this.#listeners.delete(listener)
   }
 
+  /**
+   * Resolves once the mirror reflects every write that was acknowledged before this call. It normally takes
+   * one round trip. Rejects if that is not possible within the timeout, or if the mirror is closed.
+   */
+  async refresh(options: CallOptions = {}): Promise<void> {
+    await this.#position.refresh(options).catch(async (error: unknown) => {
+      // If the first load has failed, its error says more than the cancellation.
+      if (this.#supervisor.hasEnded) await this.#ended
+      throw error
+    })
+  }
+
   /** Stops the updates. The entries remain readable. */
   async close(): Promise<void> {
     this.#supervisor.close()
@@ -212,7 +228,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     const following = follow(
       core,
       supervisor,
-      { prefix, keysOnly, policy },
+      { prefix, keysOnly, policy, position: this.#position },
       {
         restart: () => {
           listed = new Set()
