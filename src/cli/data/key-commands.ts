@@ -111,7 +111,8 @@ const FIRST_RESPONSE_TIMEOUT = 'time limit for the first response, including ret
 
 function integer(text: string): bigint {
   if (/^-?\d{1,19}$/.test(text)) return BigInt(text)
-  throw new InvalidArgumentError('It must be a decimal integer.')
+  const advice = /^-?\d*[.,]\d+$/.test(text) ? ' Count in whole units, such as cents.' : ''
+  throw new InvalidArgumentError(`It must be a decimal integer.${advice}`)
 }
 
 export function registerPut(program: Command, io: DataIo): void {
