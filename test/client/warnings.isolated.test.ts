@@ -103,6 +103,11 @@ const MISTAKES = {
     () => client.watch({ key: undefined }).close(),
     () => first(client.history({ key: undefined })),
   ],
+  UNDEFINED_AMOUNT: [
+    () => client.add('n', undefined),
+    () => client.counter('n').add(undefined),
+    () => client.transaction((tx) => tx.add('n', undefined)),
+  ],
   OMITTED_VALUE: [
     ...KEYS_ONLY.map((read) => async () => COPIES[0](await read())),
     ...COPIES.map((copy) => async () => copy(await KEYS_ONLY[0]())),
@@ -153,6 +158,7 @@ const CORRECT = [
   ...eachScope({}, { prefix: '' }, { prefix: 'k', from: undefined }, { from: '', to: undefined }),
   () => first(client.list()),
   () => client.count(),
+  () => Promise.all([client.add('n'), client.counter('n').add(), client.transaction((tx) => tx.add('n'))]),
   () => first(client.list(undefined, { prefix: 'k' })),
   () => client.watch({ key: 'k', prefix: undefined }).close(),
   async () => client.put((await KEYS_ONLY[0]()).key, ''),
@@ -224,4 +230,16 @@ it.each([0, 100])('LOCKED names the lock and its holder after a wait of %d ms', 
     expect.stringMatching(/^LOCKED .* the election "a" is led by "bob\/\w+"/),
     expect.stringMatching(/^LOCKED .* the lock "b" .* not reentrant$/),
   ])
+})
+
+it.each([
+  (key, by) => client.add(key, by),
+  (key, by) => client.counter(key).add(by),
+  (key, by) => client.transaction((tx) => tx.add(key, by)),
+  async (key, by) => client.txn().then(op.add(key, by)).commit(),
+])('the errors of add name the key in case %#', async (add) => {
+  await client.put('prix/thé', '19.99')
+  for (const by of [1, NaN, 2 ** 60, 2n ** 63n, null])
+    await expect(add('prix/thé', by)).rejects.toThrow('to "prix/thé"')
+  await expect(add('n', 19.99)).rejects.toThrow('"n" must be a safe integer, not 19.99; count in whole units')
 })

@@ -6,8 +6,8 @@ import { testCluster } from '../../src/testing/index.ts'
 import { compileRecipe, functionsOf } from '../support/docs/recipes.ts'
 
 /** Runs a recipe in two applications. `client` belongs to neither. */
-async function start(recipe, variables = {}) {
-  const cluster = await testCluster()
+async function start(recipe, variables = {}, options = {}) {
+  const cluster = await testCluster(options)
   onTestFinished(() => cluster.close())
   const open = async () => {
     const client = cluster.client({ strict: true })
@@ -128,36 +128,6 @@ describe('the work queue', () => {
   })
 })
 
-describe('the cron job', () => {
-  const recipe = compileRecipe('run-a-cron-job-on-one-machine', 'daily', functionsOf)
-
-  test('is tried by the next machine if it throws, and runs once when calls overlap', async () => {
-    const { anna, ben } = await start(recipe)
-    await expect(anna.daily('report', 'monday', failing)).rejects.toBe(FAILURE)
-    const run = vi.fn(async () => {})
-    const results = await Promise.all([anna, anna, ben].map(({ daily }) => daily('report', 'monday', run)))
-    expect(results.filter(Boolean)).toHaveLength(1)
-    expect(run).toHaveBeenCalledOnce()
-  })
-
-  test('makes the others wait while it hangs, until its machine is lost', async () => {
-    const { cluster, anna, ben } = await start(recipe)
-    const slow = hanging()
-    const first = anna.daily('report', 'monday', slow.run)
-    await slow.started
-    const run = vi.fn(async () => {})
-    const second = ben.daily('report', 'monday', run)
-    await cluster.advance('2m')
-    expect(run).not.toHaveBeenCalled()
-    await cluster.isolate(anna.client)
-    await cluster.advance('1m')
-    expect(await second).toBe(true)
-    await cluster.heal()
-    slow.finish()
-    expect(await first).toBe(false)
-  })
-})
-
 describe('the election', () => {
   const recipe = compileRecipe('leader-election', 'candidacy', (text) =>
     text.replace(/\/\/ Start the leader's work.*/, 'await run(leadership)'),
@@ -187,13 +157,25 @@ describe('the election', () => {
   })
 })
 
+/** In real time, a busy machine could exceed the recipe's timeout. */
+const startLimiter = () => start(compileRecipe('rate-limiter', 'isAllowed', functionsOf), {}, { realTime: false })
+
 test('the rate limiter admits exactly its limit of overlapping calls in each window', async () => {
-  const { cluster, anna, ben } = await start(compileRecipe('rate-limiter', 'isAllowed', functionsOf))
+  const { cluster, anna, ben } = await startLimiter()
   for (let window = 0; window < 2; window++) {
     const calls = [anna, ben].flatMap(({ isAllowed }) => Array.from({ length: 10 }, () => isAllowed('u', 3, 600_000)))
     expect((await Promise.all(calls)).filter(Boolean)).toHaveLength(3)
     await cluster.advance('11m')
   }
+})
+
+test('the rate limiter delays a request only briefly during an outage', async () => {
+  const { cluster, anna } = await startLimiter()
+  await cluster.isolate(anna.client)
+  const onResult = vi.fn()
+  void anna.isAllowed('u', 3, 600_000).then(onResult)
+  await cluster.advance(300)
+  expect(onResult).toHaveBeenCalledWith(true)
 })
 
 test('the registry lists overlapping instances, and drops one that is lost', async () => {

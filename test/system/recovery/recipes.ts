@@ -1,5 +1,6 @@
 // Runs the recipes of docs/guides/recipes.md in an application. Their code is read from the page, so it is tested as
 // copied.
+import type { Lock } from '../../../src/client/index.ts'
 import { assert } from '../../../src/lib/assert.ts'
 import { compileRecipe, functionsOf } from '../../support/docs/recipes.ts'
 import type { Application } from './application.ts'
@@ -25,7 +26,6 @@ function perInstance(text: string): string {
 
 const RECIPES = {
   settings: recipe('live-settings', 'settings'),
-  cron: recipe('run-a-cron-job-on-one-machine', 'daily', functionsOf),
   election: recipe('leader-election', 'candidacy'),
   following: recipe('leader-election', '', undefined, 1),
   limiter: recipe('rate-limiter', 'isAllowed', functionsOf),
@@ -99,13 +99,13 @@ function longLived(app: Application, { candidacies }: Resources): void {
 function periodic(app: Application, { cron, accounts, daysDone }: Resources): void {
   const { world } = app
   callOften(app, 'cron recipe', async () => {
-    const { daily } = await RECIPES.cron(app)
     const day = String(Math.floor(world.nowMs / 3_000))
-    await daily('report', day, async (lock) => {
+    const job = async (lock: Lock): Promise<void> => {
       cron.enter(app, 'cron job', lock, 1)
       if (daysDone.has(day) && !lock.signal.aborted) app.violate(`repeats the cron job of day ${day}`)
       await app.sleep(200)
-    })
+    }
+    await app.client.runOnce('report', day, job, { onProblem: () => {} })
     daysDone.add(day)
   })
   callOften(app, 'limiter recipe', async () => (await RECIPES.limiter(app)).isAllowed('anna', 2, WINDOW_MS))

@@ -1,0 +1,164 @@
+// runOnce: one completion for each slot, also beside applications that write the markers themselves, and the removal of
+// old markers.
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Client, ClientError } from '../../src/client/index.ts'
+import { deferred } from '../../src/lib/deferred.ts'
+import { Prng } from '../../src/lib/prng.ts'
+import { testCluster } from '../../src/testing/index.ts'
+import { LOCAL, RealCluster } from '../support/real-cluster.ts'
+import { SEED } from '../support/seed.ts'
+
+const nothing = () => {}
+const DAY_MS = 86_400_000
+
+async function start() {
+  const cluster = await testCluster({ nodes: 1, realTime: false, seed: 1 })
+  onTestFinished(() => cluster.close())
+  return { cluster, anna: cluster.client({ strict: true }), ben: cluster.client({ strict: true }) }
+}
+
+/** The protocol of the cron recipe, which applications have copied. */
+const recipe = (client, job, slot, run) =>
+  client.withLock(`cron/${job}`, async (lock) => {
+    if ((await client.get(`cron/${job}/${slot}`)) !== undefined) return false
+    await run(lock)
+    await client.put(`cron/${job}/${slot}`, 'done', { fence: lock })
+    return true
+  })
+
+async function slotsOf(client) {
+  const slots = []
+  for await (const { keyText } of client.list('cron/job/')) slots.push(keyText.slice('cron/job/'.length))
+  return slots
+}
+
+test('a slot runs once among overlapping calls and the recipe, whichever is first', async () => {
+  const { anna, ben } = await start()
+  const calls = [(...call) => anna.runOnce(...call), (...call) => recipe(ben, ...call)]
+  for (const [slot, order] of [calls, calls.toReversed()].entries()) {
+    const run = vi.fn()
+    expect(await Promise.all([...order, ...order].map((call) => call('job', slot, run)))).toEqual([
+      true,
+      false,
+      false,
+      false,
+    ])
+    expect(run).toHaveBeenCalledOnce()
+  }
+})
+
+test('a job that throws is left to the next caller', async () => {
+  const { anna, ben } = await start()
+  const failure = new Error('failed')
+  await expect(anna.runOnce('job', 1, () => Promise.reject(failure))).rejects.toBe(failure)
+  const fence = { name: 'another lock', token: 1 }
+  await expect(anna.runOnce('job', 1, () => anna.put('k', '', { fence }))).rejects.toMatchObject({
+    details: { reason: 'fenced' },
+  })
+  expect(await ben.runOnce('job', 1, nothing)).toBe(true)
+})
+
+test('a job that keeps failing with a retryable error is reported once, backs off, and can be aborted', async () => {
+  const { cluster, anna } = await start()
+  const run = vi.fn().mockRejectedValue(new ClientError('TIMEOUT', 'slow', { outcome: 'unknown', retryable: true }))
+  const [onProblem, controller] = [vi.fn(), new AbortController()]
+  const result = anna.runOnce('job', 1, run, { onProblem, signal: controller.signal }).catch((error) => error)
+  await cluster.advance('10s')
+  controller.abort()
+  expect(await result).toMatchObject({ code: 'ABORTED' })
+  expect(run.mock.calls.length).toSatisfy((calls) => calls > 5 && calls < 30)
+  expect(onProblem.mock.calls).toMatchObject([[{ message: 'the job "job" is run again for 1: slow' }]])
+})
+
+test('a job whose lock is released by force runs again', async () => {
+  const { anna, ben } = await start()
+  const release = async () => ben.revokeLease((await ben.lockInfo('cron/job')).holder.lease)
+  const run = vi.fn().mockImplementationOnce(release)
+  expect(await anna.runOnce('job', 1, run, { onProblem: nothing })).toBe(true)
+  expect(run).toHaveBeenCalledTimes(2)
+})
+
+test('an outage that the lock survives does not repeat the job', async () => {
+  const { cluster, anna } = await start()
+  const run = vi.fn(() => cluster.isolate(anna))
+  const result = anna.runOnce('job', 1, run, { ttlMs: 60_000, timeoutMs: 1_000 })
+  await cluster.advance('10s')
+  await cluster.heal()
+  await cluster.advance('10s')
+  expect([await result, run.mock.calls.length]).toEqual([true, 1])
+})
+
+test('others wait while a job hangs, until its machine is lost', async () => {
+  const { cluster, anna, ben } = await start()
+  const [hanging, run] = [deferred(), vi.fn()]
+  const first = anna.runOnce('job', 1, () => hanging.promise)
+  await cluster.settled()
+  const second = ben.runOnce('job', 1, run)
+  await cluster.advance('2m')
+  expect(run).not.toHaveBeenCalled()
+  await cluster.isolate(anna)
+  await cluster.advance('1m')
+  expect(await second).toBe(true)
+  await cluster.heal()
+  hanging.resolve()
+  await cluster.advance('10s')
+  expect(await first).toBe(false)
+})
+
+test('a shutdown lets a job record its completion', async () => {
+  const { anna, ben } = await start()
+  let shutdown
+  expect(await anna.runOnce('job', 1, () => void (shutdown = anna.shutdown()))).toBe(true)
+  expect([await shutdown, await ben.runOnce('job', 1, nothing)]).toEqual([true, false])
+})
+
+test.for(['', 'a/', NaN, new Date(0)])('the slot %j is rejected', async (slot) => {
+  const { anna } = await start()
+  await expect(anna.runOnce('job', slot, nothing)).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
+})
+
+describe('a marker', () => {
+  test('outlives its client, a restart and a compaction, and is removed after its own time', async () => {
+    const { cluster, anna, ben } = await start()
+    await anna.runOnce('job', 'week', nothing)
+    await anna.runOnce('job', 'month', nothing, { rememberMs: 30 * DAY_MS })
+    await anna.close()
+    await cluster.restart('n1')
+    await cluster.advance(7 * DAY_MS - 60_000)
+    await ben.runOnce('job', 'x', nothing, { rememberMs: 1 })
+    expect([await slotsOf(ben), await ben.leases()]).toEqual([['month', 'week', 'x'], []])
+    await ben.compact(ben.lastRevision)
+    await cluster.advance('2m')
+    await ben.runOnce('job', 'y', nothing)
+    expect(await slotsOf(ben)).toEqual(['month', 'y'])
+  })
+
+  test('is removed in any order of slots, behind any number of other keys, and never early', async () => {
+    const { cluster, anna, ben } = await start()
+    const prng = new Prng(SEED)
+    const foreign = Array.from({ length: 250 }, (_, at) => `${at % 10}é${at}`)
+    await Promise.all(foreign.map((slot) => ben.put(`cron/job/${slot}`, 'done')))
+    const slots = []
+    for (let run = 0; run < 50; run++) {
+      slots.push(`${prng.below(10)}é-${run}`)
+      await anna.runOnce('job', slots.at(-1), nothing, { rememberMs: 20_000 })
+      const kept = new Set(await slotsOf(ben))
+      expect([...foreign, ...slots.slice(-21)].filter((slot) => !kept.has(slot))).toEqual([])
+      expect(slots.slice(0, -25).filter((slot) => kept.has(slot))).toEqual([])
+      await cluster.advance('1s')
+    }
+  })
+
+  test("is kept if only the leader's clock says that it is old", async () => {
+    const cluster = await RealCluster.start({ bin: LOCAL, nodes: 1 })
+    onTestFinished(() => cluster.close())
+    await using client = new Client({ endpoints: cluster.urls })
+    const marker = (atMs) => ({ runOnce: true, rememberMs: 1, atMs })
+    await client.putJson('cron/job/ahead', marker(Date.now() + DAY_MS))
+    await client.putJson('cron/job/old', marker(Date.now()))
+    await client.putJson('cron/job/behind', { ...marker(0), rememberMs: DAY_MS })
+    let slot = 0
+    await expect.poll(() => client.runOnce('job', slot++, nothing).then(() => slotsOf(client))).not.toContain('old')
+    expect(await slotsOf(client)).toEqual(expect.arrayContaining(['ahead', 'behind']))
+  })
+})
