@@ -3,6 +3,7 @@
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto'
 import { createSecureContext, type SecureContext } from 'node:tls'
 import { messageOf } from '../lib/errors.ts'
+import { hasIssuerCycle } from './issuer-cycles.ts'
 import { blocksOf, PemError, type PemInput } from './pem.ts'
 import { isSelfSigned, issuersOf } from './validity.ts'
 
@@ -16,6 +17,8 @@ export interface TlsCredentials {
   readonly ca?: string | undefined
   /** The CAs are trust anchors although they are not self-signed. */
   readonly allowPartialTrustChain?: boolean
+  /** Some of the CAs have signed each other. Node.js ignores this option; see issuer-cycles.ts. */
+  readonly hasIssuerCycle?: boolean
 }
 
 export interface TlsMaterial {
@@ -94,16 +97,21 @@ function parseTrust(ca: PemInput, findings: Findings) {
       findings.warnings.push(
         `${ca.name} contains the intermediate CA ${nameOfCertificate(certificate)} without its root, and another root. Add the missing root, or that CA is not trusted`,
       )
-    return { credentials: { ca: joined(parsed) }, authorities: withoutPem(parsed) }
+    return { credentials: trusting(parsed), authorities: withoutPem(parsed) }
   }
   const anchors = parsed.filter(({ certificate }) => certificate.ca)
   for (const { certificate } of parsed.filter((each) => !anchors.includes(each)))
     findings.warnings.push(
       `${ca.name} contains ${nameOfCertificate(certificate)}, which is not a CA and is not trusted. Use the certificate of its issuer`,
     )
-  if (anchors.length === 0) return { credentials: { ca: joined(parsed) }, authorities: [] }
-  return { credentials: { ca: joined(anchors), allowPartialTrustChain: true }, authorities: withoutPem(anchors) }
+  if (anchors.length === 0) return { credentials: trusting(parsed), authorities: [] }
+  return { credentials: { ...trusting(anchors), allowPartialTrustChain: true }, authorities: withoutPem(anchors) }
 }
+
+const trusting = (parsed: readonly ParsedCertificate[]): TlsCredentials => ({
+  ca: joined(parsed),
+  hasIssuerCycle: hasIssuerCycle(withoutPem(parsed)),
+})
 
 const isRoot = ({ certificate, pem }: ParsedCertificate): boolean =>
   isSelfSigned(certificate) || pem.startsWith('-----BEGIN TRUSTED')

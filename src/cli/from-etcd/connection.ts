@@ -3,6 +3,7 @@ import { connect, type ClientHttp2Session } from 'node:http2'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Encodable } from '../../server/etcd/schema.ts'
 import { CODE, ETCD, GrpcError } from '../../server/etcd/status.ts'
+import { omitIssuers } from '../../tls/issuer-cycles.ts'
 import { describeConnectionError, type EtcdConnectionConfig, type EtcdUser } from './connection-config.ts'
 import { unaryCall, streamingCall, AUTHENTICATE, type GrpcMetadata, type GrpcMethod } from './grpc-call.ts'
 
@@ -134,6 +135,7 @@ export class EtcdConnection {
       maxSessionMemory: SESSION_MEMORY,
       settings: { initialWindowSize: WINDOW_BYTES, enablePush: false },
     })
+    omitIssuers(session.socket)
     await established(session, this.#signal)
     session.setLocalWindowSize(WINDOW_BYTES)
     this.#token = user === undefined ? {} : await tokenFor(session, user)

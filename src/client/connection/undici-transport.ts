@@ -9,6 +9,7 @@
 // HostAddresses gives it up, and all pools of the endpoint do so.
 import type { Socket } from 'node:net'
 import { buildConnector, errors, type Dispatcher } from 'undici'
+import { omitIssuers } from '../../tls/issuer-cycles.ts'
 import { CONFLICTS_HEADER } from '../../api/headers.ts'
 import { ConnectionPool, IdleConnections, type Connection } from './connection-pool.ts'
 import { HostAddresses, type AddressReport } from './host-addresses.ts'
@@ -168,6 +169,7 @@ function connector(
       let timer = setTimeout(() => {
         timer = setTimeout(giveUp, graceMs(now() - startedMs - limitMs)).unref()
       }, limitMs).unref()
+      omitIssuers(socket)
       addresses.follow(socket)
     }
     const resolved: Connect = (target, callback) =>

@@ -39,7 +39,12 @@ export const BANS: readonly Ban[] = [
   { folders: PURE, pattern: /\.(?:localeCompare|toLocale\w+)\b/g, reason: 'the locale differs between machines' },
   { folders: STATE_MACHINES, pattern: names('async', 'await', 'Promise'), reason: 'the core is synchronous' },
   { folders: STATE_MACHINES, pattern: names('any', 'enum'), reason: 'use a specific type' },
-  { folders: ['src/'], pattern: /\bgetPeerX509Certificate\b/g, reason: 'it leaks memory on Node.js 20 and 22' },
+  {
+    folders: ['src/'],
+    except: /\/client-certificate\.ts$/,
+    pattern: /\bgetPeerCertificate\(true|\bgetPeerX509Certificate\b/g,
+    reason: 'it can leak memory or never return; use certificatesSentOn',
+  },
   {
     folders: ['src/server/', 'src/client/', 'src/stores/', 'src/testing/'],
     pattern: /\bfstatSync\b/g,

@@ -7,8 +7,21 @@ import { UNTRUSTED_HINTS } from '../../../tls/verification.ts'
 
 const CERTIFICATE_REQUIRED = 'This node requires a client certificate from a trusted CA (--tls-client-ca)'
 
-/** Returns the client's certificate and its CAs. `getPeerX509Certificate` would leak the CAs on Node.js 20 and 22. */
-export function certificatesSentOn(socket: TLSSocket): X509Certificate[] {
+export function clientCertificateOf(socket: TLSSocket): X509Certificate | undefined {
+  const certificate = socket.getPeerCertificate() as Partial<DetailedPeerCertificate> | null
+  return certificate?.raw && new X509Certificate(certificate.raw)
+}
+
+/**
+ * Returns the client's certificate and its CAs. Call it once per connection. `getPeerX509Certificate` leaks the CAs
+ * that the client sent on Node.js 20 and 22, so it is used only where the other method would never return.
+ */
+export function certificatesSentOn(socket: TLSSocket, hasIssuerCycle: boolean): X509Certificate[] {
+  if (hasIssuerCycle) {
+    const sent: X509Certificate[] = []
+    for (let next = socket.getPeerX509Certificate(); next !== undefined; next = next.issuerCertificate) sent.push(next)
+    return sent
+  }
   const chain = new Set<Buffer>()
   let next: Partial<DetailedPeerCertificate> | null | undefined = socket.getPeerCertificate(true)
   // A root certificate is its own issuer.

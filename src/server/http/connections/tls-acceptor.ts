@@ -3,13 +3,14 @@
 // checks work without one.
 import { constants, randomBytes, type X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { Server as TlsServer, type SecureContextOptions, type TLSSocket } from 'node:tls'
+import { Server as TlsServer, type TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
+import type { TlsCredentials } from '../../../tls/material.ts'
 import type { TrackedClient } from '../../tls/client-issuers.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { CertificateLogin, hasToken, LOGIN_EXPIRED, loginOf } from './certificate-login.ts'
-import { certificateProblem, certificatesSentOn } from './client-certificate.ts'
+import { certificateProblem, certificatesSentOn, clientCertificateOf } from './client-certificate.ts'
 import type { ClientConnectionsOptions } from './connections.ts'
 import { containServer } from './faults.ts'
 import { allowPartialTrustChain, tcpSocketOf } from './node-internals.ts'
@@ -25,9 +26,15 @@ export interface HttpsOptions {
   readonly needsClientCertificate: boolean
   /** If true, a request without a token logs in with the client certificate. */
   readonly logsInByCertificate?: boolean
-  readonly credentials: SecureContextOptions
+  readonly credentials: TlsCredentials
   /** Receives the certificates that a verified client has sent. */
   readonly trackClient?: (sent: readonly X509Certificate[]) => TrackedClient
+}
+
+interface Handshake {
+  readonly admit: (socket: Socket) => void
+  /** A connection keeps the credentials with which its handshake began. */
+  readonly credentials: TlsCredentials
 }
 
 const TICKET_KEY_BYTES = 48
@@ -49,8 +56,9 @@ export class TlsAcceptor {
   readonly #options: HttpsOptions
   readonly #log: FastifyBaseLogger
   readonly #onRequestTimeout: (socket: Socket) => void
-  /** The callbacks of handshakes in progress, keyed by the underlying TCP socket. */
-  readonly #admissions = new WeakMap<Socket, (socket: Socket) => void>()
+  #credentials: TlsCredentials = {}
+  /** The handshakes in progress, keyed by the underlying TCP socket. */
+  readonly #handshakes = new WeakMap<Socket, Handshake>()
   readonly #abort: ClientConnectionsOptions['abort']
   /** Connections that have presented a valid certificate. They remain trusted until they close. */
   readonly #certified = new WeakSet<HttpConnection>()
@@ -86,10 +94,11 @@ export class TlsAcceptor {
   }
 
   /** Sets the credentials for new connections. Existing connections keep their certificate. */
-  useCredentials(credentials: SecureContextOptions): void {
+  useCredentials(credentials: TlsCredentials): void {
     // A resumed session would log in with the certificate of its first handshake, although the client has a new one.
     const secureOptions = this.#options.logsInByCertificate === true ? constants.SSL_OP_NO_TICKET : undefined
     this.#tls.setSecureContext({ ...credentials, secureOptions })
+    this.#credentials = credentials
     if (credentials.allowPartialTrustChain === true) allowPartialTrustChain(this.#tls)
   }
 
@@ -100,7 +109,7 @@ export class TlsAcceptor {
   receive(socket: Socket, admit: (socket: Socket) => void): void {
     const onBytes = (bytes: Buffer): void => {
       if (isHandshake(bytes)) {
-        this.#admissions.set(socket, admit)
+        this.#handshakes.set(socket, { admit, credentials: this.#credentials })
         // A half-close during the handshake means that the client is gone. Afterwards, a client may half-close and
         // still await responses.
         socket.allowHalfOpen = false
@@ -123,21 +132,21 @@ export class TlsAcceptor {
 
   #secured(socket: TLSSocket): void {
     const raw = tcpSocketOf(socket)
-    const admit = raw === undefined ? undefined : this.#admissions.get(raw)
-    if (raw === undefined || admit === undefined) throw new Error('a TLS handshake completed on an unknown socket')
+    const handshake = raw === undefined ? undefined : this.#handshakes.get(raw)
+    if (raw === undefined || handshake === undefined) throw new Error('a TLS handshake completed on an unknown socket')
     // Node can reset only TCP sockets. See `abortResponse`.
     socket.resetAndDestroy = () => {
       raw.resetAndDestroy()
       return socket
     }
     socket.allowHalfOpen = true
-    if (this.#options.needsClientCertificate) this.#certify(socket)
-    admit(socket)
+    if (this.#options.needsClientCertificate) this.#certify(socket, handshake.credentials)
+    handshake.admit(socket)
   }
 
-  #certify(socket: TLSSocket): void {
+  #certify(socket: TLSSocket, { hasIssuerCycle = false }: TlsCredentials): void {
     const { logsInByCertificate = false, trackClient } = this.#options
-    const sent = certificatesSentOn(socket)
+    const sent = certificatesSentOn(socket, hasIssuerCycle)
     if (certificateProblem(socket, sent[0]) !== undefined) return
     this.#certified.add(socket)
     const tracked = trackClient?.(sent)
@@ -196,7 +205,7 @@ export class TlsAcceptor {
   rejectionOf(socket: HttpConnection): QuorateError | undefined {
     if (this.isUnrestricted(socket)) return undefined
     if (!isEncrypted(socket)) return httpsRequired()
-    const [certificate] = certificatesSentOn(socket as TLSSocket)
+    const certificate = clientCertificateOf(socket as TLSSocket)
     const rejection = certificateProblem(socket as TLSSocket, certificate)
     // A resumed session would repeat this result after the certificate has become valid or has been renewed.
     if (certificate !== undefined) this.#tls.setTicketKeys(randomBytes(TICKET_KEY_BYTES))
