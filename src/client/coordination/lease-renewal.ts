@@ -1,7 +1,9 @@
 // The requests that grant, renew and revoke a lease. Leases, waiters, registrations and candidates share them.
+import type { ClientCommand } from '../../api/commands.ts'
 import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { Call } from '../connection/call.ts'
+import type { WriteCallOptions } from '../connection/call-host.ts'
 import { detached } from '../connection/detached.ts'
 import { leaderCheck } from '../connection/health-check.ts'
 import { pause } from '../connection/pause.ts'
@@ -10,7 +12,7 @@ import { inBackground, type ClientClock } from '../connection/transport.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
 import { randomId } from '../sessions/random-id.ts'
-import { unexpectedResultError } from '../errors/result-errors.ts'
+import { isRejection, unexpectedResultError } from '../errors/result-errors.ts'
 import { RenewalBatcher, type Renewal } from './renewal-batcher.ts'
 
 /** The default TTL of locks, permits and registrations. */
@@ -66,12 +68,24 @@ export const whileHeld = (clock: ClientClock): ClientClock => ({
   after: (...timer) => clock.whileHeld?.(...timer) ?? clock.after(...timer),
 })
 
-/** Grants a lease. Returns false if its ID was already in use at the first attempt. */
-export async function grant(core: ClientCore, term: LeaseTerm, { timeoutMs, signal }: CallOptions): Promise<boolean> {
+/**
+ * Grants a lease. Returns false if its ID was already in use at the first attempt.
+ *
+ * Set `isForKey` if the client itself attaches a key, such as a permit. The grant then uses the session. Otherwise a
+ * late duplicate could create the revoked lease again, and a late put would bring the key back for a whole TTL.
+ */
+export async function grant(
+  core: ClientCore,
+  term: LeaseTerm,
+  { timeoutMs, signal }: CallOptions,
+  { isForKey = false } = {},
+): Promise<boolean> {
   const { id: lease, ttlMs, mayExist } = term
+  const command = { op: 'lease-grant', lease, ttlMs } as const
+  const options = { name: 'lease', isRepeatable: true, timeoutMs, signal }
   term.mayExist = true
   try {
-    await core.write({ op: 'lease-grant', lease, ttlMs }, { name: 'lease', isRepeatable: true, timeoutMs, signal })
+    await (isForKey ? grantInSession(core, command, options) : core.write(command, options))
     return true
   } catch (error) {
     // After a retry, a conflict is with the earlier attempt.
@@ -79,6 +93,18 @@ export async function grant(core: ClientCore, term: LeaseTerm, { timeoutMs, sign
     if (error instanceof ClientError && error.outcome === 'not-applied') term.mayExist = mayExist
     throw error
   }
+}
+
+/** If the store has no room for the session or its result, the grant is sent without the session. */
+async function grantInSession(core: ClientCore, command: ClientCommand, options: WriteCallOptions): Promise<unknown> {
+  const deadline = core.context.timing.deadline(options.timeoutMs)
+  while (core.sessions !== undefined) {
+    const written = await core.writeInSession(command, { ...options, timeoutMs: deadline.stepMs })
+    if (isRejection(written.result, 'too-many-sessions') || isRejection(written.result, 'too-many-sequences')) break
+    // Unlike other writes, a grant is safe to send again in the next session.
+    if (!isRejection(written.result, 'session-gone')) return core.answer(options.name, written)
+  }
+  return core.write(command, { ...options, timeoutMs: deadline.stepMs })
 }
 
 /**

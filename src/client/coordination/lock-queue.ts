@@ -169,9 +169,10 @@ class LockProtocol implements QueueProtocol<number> {
     const mayHaveExisted = entry.mayExist
     if (!mayHaveExisted) entry.renewedAtMs = this.#core.context.clock.now()
     let result = await this.#send(supervisor, entry)
-    // If the session has expired or is full, join without it.
-    if (isRejection(result, 'session-gone') || isRejection(result, 'too-many-sequences')) {
+    // Join in the next session if this one has expired, and without one if the store has no room for the result.
+    while (isRejection(result, 'session-gone') || isRejection(result, 'too-many-sequences')) {
       entry.mayExist = mayHaveExisted
+      if (isRejection(result, 'session-gone')) this.#ticket = await this.#takeTicket(supervisor)
       result = await this.#send(supervisor, entry)
     }
     // An earlier attempt has created the entry.
@@ -187,14 +188,22 @@ class LockProtocol implements QueueProtocol<number> {
     this.#ticket = undefined
   }
 
+  /** Resolves with undefined only if the client uses no sessions, or the store has too many. */
   async #takeTicket(supervisor: Supervisor): Promise<SequenceTicket | undefined> {
     const { sessions } = this.#core
-    if (sessions === undefined || sessions.opener.session !== undefined) return sessions?.takeTicket()
-    const opening = sessions.opener.openWith((request) => supervisor.attempts.send(request))
-    await supervisor.attempts.awaitShared(opening).catch((error: unknown) => {
-      if (attemptFailureOf(error)?.details?.['reason'] !== 'too-many-sessions') throw error
-    })
-    return sessions.takeTicket()
+    if (sessions === undefined) return undefined
+    const { opener } = sessions
+    for (;;) {
+      const ticket = sessions.takeTicket()
+      if (ticket !== undefined) return ticket
+      try {
+        const change = opener.session?.whenAdvanced() ?? opener.openWith((request) => supervisor.attempts.send(request))
+        await supervisor.attempts.awaitShared(change)
+      } catch (error) {
+        if (attemptFailureOf(error)?.details?.['reason'] === 'too-many-sessions') return undefined
+        throw error
+      }
+    }
   }
 
   async #send(supervisor: Supervisor, entry: WaiterEntry): Promise<CommandResult> {

@@ -180,7 +180,7 @@ export class KeptRegistration implements UpdatableRegistration {
 
   async #grantAndPut(term: LeaseTerm): Promise<void> {
     if (this.#isGranted && this.#supervisor.hasBeenLive) return this.#putLatest(term)
-    await this.#call((options) => grant(this.#core, term, options))
+    await this.#call((options) => grant(this.#core, term, options, { isForKey: true }))
     this.#isGranted = true
     await this.#putLatest(term)
     this.#supervisor.markLive()

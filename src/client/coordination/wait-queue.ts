@@ -92,7 +92,7 @@ export async function acquireHold(core: ClientCore, queue: KeyQueue, options: Li
     const put = entry.mustClaim
       ? putCommand(keyOf(entry), waitingValue(entry.ttlMs), { lease: entry.id, ifAbsent: true })
       : putCommand(keyOf(entry), CLAIMED, { lease: entry.id })
-    await grant(core, entry, { timeoutMs, signal })
+    await grant(core, entry, { timeoutMs, signal }, { isForKey: true })
     // The write needs no session, because a retry does not change the key's position and the key cannot outlive the
     // lease. If the lease has already expired, `awaitTurn` finds no key.
     await core.write(put, { name: 'put', isRepeatable: true, timeoutMs, signal }).catch((error: unknown) => {

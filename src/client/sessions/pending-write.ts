@@ -43,8 +43,9 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
     this.listen(context)
   }
 
-  get isCoordination(): boolean {
-    return isCoordination(this.command)
+  /** Whether the caller sends the command without a session if the store has too many. */
+  get hasFallback(): boolean {
+    return isCoordination(this.command) || this.command.op === 'lease-grant'
   }
 
   /** Registers the batcher to notify when the write settles. */

@@ -90,7 +90,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
   /** Returns undefined if no session is open, or if all its numbers are in use. */
   takeTicket(): SequenceTicket | undefined {
     const { session } = this.opener
-    if (session?.hasCapacity !== true) return undefined
+    if (session?.hasReserve !== true) return undefined
     const sequence = session.take()
     const sentAtMs = this.#host.context.clock.now()
     return {
@@ -164,10 +164,10 @@ export class SessionWriter implements Batcher<PendingWrite> {
 
   /**
    * Called when the store has reached its session limit. Queued coordination writes receive the rejection immediately,
-   * so that ClientCore can send them without a session.
+   * so that they can be sent without a session.
    */
   #onFull(rejection: CommandResult): void {
-    for (const pending of this.#queue) if (pending.isCoordination) pending.succeed(rejection)
+    for (const pending of this.#queue) if (pending.hasFallback) pending.succeed(rejection)
   }
 
   #takeBatch(session: ClientSession): PendingWrite[] {

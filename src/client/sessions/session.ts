@@ -2,6 +2,7 @@
 // acknowledges it, and returns that result for a retry instead of applying the write again (Ongaro's Raft dissertation,
 // section 6.3).
 import { assert } from '../../lib/assert.ts'
+import { deferred, type Deferred } from '../../lib/deferred.ts'
 import type { SessionId } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { StoreIdentity } from '../../api/store-identity.ts'
@@ -11,11 +12,10 @@ export const SESSION = {
   ttlMs: 300_000,
   /** The TTL of a client's first session. It is short, because many clients write once and are never closed. */
   firstTtlMs: 80_000,
-  /**
-   * Maximum gap between the lowest unresolved sequence number and the next one. The store keeps 1,000 results per
-   * session.
-   */
+  /** Maximum gap between the lowest unresolved sequence number and the next one, for ordinary writes. */
   windowMax: 900,
+  /** The same for requests to join a queue, which busy writers must not starve. The store keeps this many results. */
+  reserveMax: 1_000,
 } as const
 
 /**
@@ -33,6 +33,7 @@ export class ClientSession {
   /** Resolved numbers above `#lowest`. The set stays small, because most responses arrive in order. */
   readonly #resolvedAbove = new Set<number>()
   #next = 1
+  #advanced: Deferred<void> | undefined
   readonly #ttlMs: number
   /** When the last successful request was sent. The store counts the TTL from a later time. */
   #usedAtMs: number
@@ -70,13 +71,22 @@ export class ClientSession {
     return this.#next - this.#lowest < SESSION.windowMax
   }
 
+  get hasReserve(): boolean {
+    return this.#next - this.#lowest < SESSION.reserveMax
+  }
+
+  /** Resolves when the lowest unresolved number is resolved. */
+  whenAdvanced(): Promise<void> {
+    return (this.#advanced ??= deferred<void>()).promise
+  }
+
   get acknowledgedBelow(): number {
     return this.#lowest
   }
 
   /** Allocates the next sequence number. */
   take(): number {
-    assert(this.hasCapacity, 'the session has too many unresolved numbers')
+    assert(this.hasReserve, 'the session has too many unresolved numbers')
     return this.#next++
   }
 
@@ -89,5 +99,7 @@ export class ClientSession {
     }
     this.#lowest++
     while (above.size > 0 && above.delete(this.#lowest)) this.#lowest++
+    this.#advanced?.resolve()
+    this.#advanced = undefined
   }
 }
