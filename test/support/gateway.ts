@@ -8,7 +8,7 @@ export interface Gateway extends AsyncDisposable {
 }
 
 /** Forwards requests under `/store` with that prefix removed. Responds to all others with 404. */
-export async function openGateway(target: string): Promise<Gateway> {
+export async function openGateway(target: string, hiddenHeaders: readonly string[] = []): Promise<Gateway> {
   const server = createServer((request, response) => {
     const { url = '', method, headers } = request
     if (!url.startsWith('/store/')) {
@@ -16,6 +16,7 @@ export async function openGateway(target: string): Promise<Gateway> {
       return
     }
     const onward = ask(target, { path: url.slice('/store'.length), method, headers }, (answer) => {
+      for (const name of hiddenHeaders) delete answer.headers[name]
       response.writeHead(answer.statusCode!, answer.headers).flushHeaders()
       answer.pipe(response)
     })

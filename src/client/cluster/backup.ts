@@ -2,7 +2,7 @@
 // different bytes.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { ClientCore } from '../core.ts'
-import { header, unexpected } from '../connection/responses.ts'
+import { header, isFromNode, unexpected } from '../connection/responses.ts'
 import { readChunks } from '../connection/streams.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
 import type { TransportStream } from '../connection/transport.ts'
@@ -21,7 +21,7 @@ export async function* readBackup(core: ClientCore, options: CallOptions): Async
     headMsMax: SILENCE_MS_MAX,
     silenceMsMax: SILENCE_MS_MAX,
     onHead(head: TransportStream) {
-      if (header(head, 'quorate-node') === undefined && /html|json|text/.test(header(head, 'content-type') ?? ''))
+      if (!isFromNode(head) && /html|json|text/.test(header(head, 'content-type') ?? ''))
         throw unexpected({ ...head, body: new Uint8Array(0) }, 'the body is not a backup')
       supervisor.markLive()
     },

@@ -2,7 +2,7 @@
 import type { JsonObject } from '../../lib/objects.ts'
 import { MembersAnswer } from '../../api/json/members.ts'
 import { ClusterAnswer, RaiseVersionAnswer, type ClusterStatus, type MemberStatus } from '../../api/json/status.ts'
-import { ResponseError, problem, successfulJson, unexpected, parseDocument } from './responses.ts'
+import { isFromNode, ResponseError, problem, successfulJson, unexpected, parseDocument } from './responses.ts'
 import type { TransportResponse } from './transport.ts'
 
 export function parseCluster(response: TransportResponse): ClusterStatus {
@@ -37,7 +37,7 @@ export function rejectMissingRoute(response: TransportResponse, why: string): vo
   throw new ResponseError({ ...failure, kind: 'CONFLICT', code: 'CONFLICT', status: 409, message })
 }
 
-/** Returns a JSON object whose shape is not checked, so that only the header shows that a node has sent it. */
+/** Returns a JSON object whose shape is not checked, so that only the headers show that a node has sent it. */
 export function parseNodeJson(response: TransportResponse): JsonObject {
   const body = successfulJson(response)
   expectNode(response)
@@ -51,5 +51,5 @@ export function parseTransfer(response: TransportResponse): void {
 }
 
 function expectNode(response: TransportResponse): void {
-  if (response.headers['quorate-node'] === undefined) throw unexpected(response, 'the header quorate-node is missing')
+  if (!isFromNode(response)) throw unexpected(response, 'the header quorate-revision is missing')
 }

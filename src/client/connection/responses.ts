@@ -85,6 +85,10 @@ export function nodeHeaders(response: ResponseHead): NodeHeaders | undefined {
 /** Returns the store revision that the response reflects. */
 export const storeRevision = (response: ResponseHead): number | undefined => numberHeader(response, 'quorate-revision')
 
+/** Nodes set both headers on every response, and proxies neither. A proxy may remove the node's name. */
+export const isFromNode = (response: ResponseHead): boolean =>
+  storeRevision(response) !== undefined || header(response, 'quorate-node') !== undefined
+
 /** Reads a numeric header. Throws if it is missing. */
 export function requiredNumber(response: TransportResponse, name: string): number {
   const value = numberHeader(response, name)

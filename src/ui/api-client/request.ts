@@ -104,7 +104,7 @@ export async function request(path: string, options: ApiRequestOptions = {}): Pr
     clearTimeout(timer)
   }
   readClock(response)
-  const hasNodeHeader = response.headers.has('Quorate-Node')
+  const hasNodeHeader = response.headers.has('Quorate-Revision') || response.headers.has('Quorate-Node')
   // Any body is a valid value, so only the header distinguishes one from a proxy's page. Other responses are parsed.
   if (response.ok && (hasNodeHeader || !path.startsWith('/v1/kv64/'))) return response
   const problem = ((await response.json().catch(() => null)) ?? {}) as Record<string, unknown>
