@@ -1,5 +1,6 @@
 // Tests each rule in src/client/README.md. A title starts with the name of its rule, and
 // test/system/mutation/bugs/timing.ts checks that the test fails without that rule. The early hedge has its own file.
+import { Readable } from 'node:stream'
 import { describe, expect, test } from 'vitest'
 import { scriptedWorld } from './scripted-world.ts'
 
@@ -295,6 +296,19 @@ describe('the choice of an endpoint', () => {
       expect([...nodesOf(world, 'watch'), ...nodesOf(world, 'put')]).toEqual(['a', 'c'])
     },
   )
+
+  test.each([
+    ['a watch with initial', (client) => Readable.from(client.watch({ prefix: 'a', initial: true })).toArray()],
+    ['a mirror', (client) => client.mirror({ prefix: 'a' }).ready],
+    ['settings', (client) => client.settings('a/', { timeout: 30 })],
+  ])("leader first: with readFrom 'first', %s opens its stream at the first endpoint", async (_, start) => {
+    for (const seed of SEEDS) {
+      const world = scriptedWorld({ readFrom: 'first', seed })
+      start(world.client).catch(() => {})
+      await world.pass(100)
+      expect(nodesOf(world, 'watch')).toEqual(['a'])
+    }
+  })
 
   test('home node: renewals stay at a random node, unless their lease has less than 3 s left', async () => {
     const homes = { 15_000: new Set(), 3_000: new Set() }

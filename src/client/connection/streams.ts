@@ -43,7 +43,8 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
     silenceMsMax = STREAM.silenceMsMax,
   } = request
   if (context.transport.stream === undefined) throw noStreams(supervisor.name)
-  const attempt = attempts.start(supervisor.isPersistent ? 'spread' : context.readFrom === 'first' ? 'first' : 'any')
+  const prefersFirst = context.readFrom === 'first' && !attempts.hasStreamed
+  const attempt = attempts.start(prefersFirst ? 'first' : supervisor.isPersistent ? 'spread' : 'any')
   const unlisten = attempts.cancelOnAbort(attempt.cancellation)
   const headLimit = { ms: headMsMax, error: silentStream }
   let stream: TransportStream | undefined
