@@ -1,5 +1,6 @@
 // Tests the output and exit codes of `quorate upgrade` for various mixes of members.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { json, problem, ScriptedCluster, type Step } from '../support/scripted-node.ts'
 import { run, type Run } from './data-harness.ts'
 
@@ -14,33 +15,43 @@ type Member = readonly [version: string | null, supports: number | null]
 const OLD: Member = ['0.1.0', 1]
 const NEW: Member = ['0.2.0', 2]
 const LATEST: Member = ['0.2.0', 3]
+const NINE: Member = ['0.9.0', 8]
+const TEN: Member = ['0.10.0', 8]
 const AWAY: Member = [null, null]
 
 /** n1 is the leader. */
+const statusOf = (clusterVersion: number, members: readonly Member[]): Step =>
+  json(200, {
+    clusterId: '0123456789abcdef',
+    clusterVersion,
+    term: 3,
+    members: members.map(([version, supports], at) => ({
+      name: `n${at + 1}`,
+      id: `${at + 1}`.repeat(16),
+      peer: '127.0.0.1:7701',
+      kind: 'voter',
+      role: version === null ? null : at === 0 ? 'leader' : 'follower',
+      version,
+      supports,
+    })),
+  })
+
+/** The node has no route for stores. */
 const answerWith = (clusterVersion: number, members: readonly Member[], ...earlier: Step[]): void =>
-  cluster.script(
-    ...earlier,
-    json(200, {
-      clusterId: '0123456789abcdef',
-      clusterVersion,
-      term: 3,
-      members: members.map(([version, supports], at) => ({
-        name: `n${at + 1}`,
-        id: `${at + 1}`.repeat(16),
-        peer: '127.0.0.1:7701',
-        kind: 'voter',
-        role: version === null ? null : at === 0 ? 'leader' : 'follower',
-        version,
-        supports,
-      })),
-    }),
-  )
+  cluster.script(...earlier, statusOf(clusterVersion, members), problem('NOT_FOUND'))
 
 const upgrade = (...args: string[]): Promise<Run> => run(['upgrade', ...args, '--endpoints', cluster.endpoints[0]!])
 
 describe('upgrade status', () => {
   test.each<[string, number, readonly Member[], number, RegExp, readonly string[]]>([
-    ['before it', 1, [OLD, OLD, OLD], 0, /^cluster version 1: no upgrade is in progress\n/, ['-', '-', '-']],
+    [
+      'before it',
+      1,
+      [OLD, OLD, OLD],
+      0,
+      /^cluster version 1: no upgrade is in progress\n/,
+      ['ready', 'ready', 'ready'],
+    ],
     [
       'in the middle',
       1,
@@ -74,7 +85,30 @@ describe('upgrade status', () => {
       /version 3 adds the append operation; online membership changes.*\nAll members support version 3\./,
       ['ready', 'ready', 'ready'],
     ],
-    ['after it', 2, [NEW, NEW, AWAY], 0, /^cluster version 2: no upgrade is in progress\n/, ['-', '-', '-']],
+    [
+      'after it',
+      2,
+      [NEW, NEW, AWAY],
+      0,
+      /^cluster version 2: no upgrade is in progress\n/,
+      ['ready', 'ready', 'start it; its release is unknown'],
+    ],
+    [
+      'with one cluster version and two releases',
+      8,
+      [NINE, TEN, NINE],
+      0,
+      /^cluster version 8: the members run different releases: the newest is 0.10.0, but n1 runs 0.9.0, n3 runs 0.9.0\n/,
+      ['upgrade it last, because it is the leader', 'ready', 'upgrade it'],
+    ],
+    [
+      'with two releases that support the next version',
+      7,
+      [NINE, TEN, TEN],
+      0,
+      /All members support version 8[^]*However, the members run different releases/,
+      ['upgrade it', 'ready', 'ready'],
+    ],
   ])('%s', async (_when, version, members, exitCode, summary, advice) => {
     answerWith(version, members)
     const shown = await upgrade('status')
@@ -114,12 +148,29 @@ describe('upgrade finish', () => {
     expect(cluster.requests[0]!.body.toString()).toBe('{"without":["n4","n5","n6"]}')
   })
 
+  test.each([8, CLUSTER_VERSION_MAX])('warns if the releases differ at cluster version %i', async (clusterVersion) => {
+    const finish = (...flags: string[]) => {
+      answerWith(clusterVersion, [TEN, TEN, NINE], json(200, { clusterVersion }))
+      return upgrade('finish', ...flags)
+    }
+    const plain = await finish()
+    expect(plain).toMatchObject({
+      exitCode: 0,
+      stderr: expect.stringMatching(/^warning: .*not complete.*n3 runs 0.9.0/),
+    })
+    expect(plain.stdout.toString()).toBe(`cluster version ${clusterVersion}\n`)
+    const { stdout, stderr, exitCode } = await finish('--json')
+    expect([exitCode, JSON.parse(stdout.toString())]).toEqual([0, { clusterVersion }])
+    expect(stderr).toContain('n3 runs 0.9.0')
+  })
+
   test('fails if a leader of the old release reports success while other members are ahead', async () => {
     answerWith(2, [NEW, LATEST, NEW], json(200, { clusterVersion: 2 }))
     expect(await upgrade('finish')).toMatchObject({
       exitCode: 1,
       stderr: expect.stringContaining('upgrade n1, n3 first'),
     })
+    answerWith(2, [NEW, LATEST, NEW], json(200, { clusterVersion: 2 }))
     expect((await upgrade('finish', '--without', 'n1,n3')).stderr).toContain('upgrade n1 first')
   })
 

@@ -2,9 +2,10 @@
 import { CLUSTER_VERSION_FEATURES, CLUSTER_VERSION_MAX, STORES_VERSION } from '../../api/cluster-version.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import type { StoreStatus } from '../../api/json/stores.ts'
+import { ClientError } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { splitNames, type CommonOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, warn, writeJson } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { storesOf, waitForStores } from '../stores/store-health.ts'
@@ -33,9 +34,9 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
         member.role,
         member.version,
         member.supports,
-        next === undefined ? null : nextStepFor(member, next, cluster.members),
+        nextStepFor(member, next, cluster.members),
       ])
-      await write(io.stdout, `${summary(cluster.clusterVersion, next, isReady)}\n\n${tableText(HEAD, rows)}`)
+      await write(io.stdout, `${summary(cluster, next, isReady)}\n\n${tableText(HEAD, rows)}`)
       const storeRows = stores.map((store) => [
         store.name,
         store.clusterVersion,
@@ -52,12 +53,20 @@ export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
     const { client, signal } = context
     const without = splitNames(options.without ?? [])
     const clusterVersion = await client.finishUpgrade({ without, signal })
-    if (clusterVersion < CLUSTER_VERSION_MAX) checkFinished(await client.cluster({ signal }), clusterVersion, without)
+    const cluster = await client.cluster({ signal }).catch(async (error: unknown) => {
+      // At the highest version, the members are needed only for a warning.
+      if (clusterVersion < CLUSTER_VERSION_MAX || !(error instanceof ClientError) || signal.aborted) throw error
+      await warn(io, options, `cannot check whether all members run the same release: ${error.message}`)
+    })
+    if (cluster && clusterVersion < CLUSTER_VERSION_MAX) checkFinished(cluster, clusterVersion, without)
     const pending = (stores: readonly StoreStatus[]) => stores.filter((store) => isBehind(store, clusterVersion))
     if (clusterVersion >= STORES_VERSION)
       await waitForStores(context, { pending, goal: `to follow main to version ${clusterVersion}`, json: options.json })
+    const difference = releaseDifference(cluster?.members ?? [])
+    if (difference !== undefined) await warn(io, options, `the upgrade is not complete, because ${difference}`)
+    const lead = difference === undefined ? 'the upgrade is finished: ' : ''
     if (options.json === true) await writeJson(io, { clusterVersion })
-    else await write(io.stdout, `the upgrade is finished: cluster version ${clusterVersion}\n`)
+    else await write(io.stdout, `${lead}cluster version ${clusterVersion}\n`)
     return EXIT.ok
   })
 
@@ -93,8 +102,28 @@ function nextVersion({ clusterVersion, members }: ClusterStatus): number | undef
 
 const supportsVersion = ({ supports }: MemberStatus, version: number): boolean => (supports ?? 0) >= version
 
-function summary(version: number, next: number | undefined, isReady: boolean): string {
-  if (next === undefined) return `cluster version ${version}: no upgrade is in progress`
+/** The newest release that a member reports. Several releases can have the same cluster version. */
+const newestRelease = (members: readonly MemberStatus[]): string | undefined =>
+  members
+    .flatMap(({ version }) => version ?? [])
+    .sort((one, other) => one.localeCompare(other, 'en', { numeric: true }))
+    .at(-1)
+
+function releaseDifference(members: readonly MemberStatus[]): string | undefined {
+  const newest = newestRelease(members)
+  const older = members.filter(({ version }) => version !== null && version !== newest)
+  if (older.length === 0) return undefined
+  const releases = older.map(({ name, version }) => `${name} runs ${version}`).join(', ')
+  return printable(`the members run different releases: the newest is ${newest}, but ${releases}`)
+}
+
+function summary(
+  { clusterVersion: version, members }: ClusterStatus,
+  next: number | undefined,
+  isReady: boolean,
+): string {
+  const difference = releaseDifference(members)
+  if (next === undefined) return `cluster version ${version}: ${difference ?? 'no upgrade is in progress'}`
   const features = Object.entries(CLUSTER_VERSION_FEATURES).flatMap(([at, brings]) =>
     Number(at) > version ? [brings] : [],
   )
@@ -103,14 +132,18 @@ function summary(version: number, next: number | undefined, isReady: boolean): s
     return `${versions}\nSome members do not support version ${next} yet. All members can still be rolled back to the previous release.`
   return (
     `${versions}\nAll members support version ${next}. To enable it, run: quorate upgrade finish\n` +
-    'Members can be rolled back to the previous release until then, but not afterwards.'
+    'Members can be rolled back to the previous release until then, but not afterwards.' +
+    (difference === undefined ? '' : `\nHowever, ${difference}.`)
   )
 }
 
-function nextStepFor(member: MemberStatus, next: number, members: readonly MemberStatus[]): string {
-  if (supportsVersion(member, next)) return 'ready'
+function nextStepFor(member: MemberStatus, next: number | undefined, members: readonly MemberStatus[]): string {
+  const newest = newestRelease(members)
+  const isUpgraded = (one: MemberStatus): boolean => supportsVersion(one, next ?? 0) && one.version === newest
+  if (isUpgraded(member)) return 'ready'
+  if (member.version === null && next === undefined) return 'start it; its release is unknown'
   const name = printable(member.name)
   if (member.supports === null) return `start it; if it is permanently lost: quorate upgrade finish --without ${name}`
-  const isLast = members.every((other) => other === member || supportsVersion(other, next))
+  const isLast = members.every((other) => other === member || isUpgraded(other))
   return member.role === 'leader' && !isLast ? 'upgrade it last, because it is the leader' : 'upgrade it'
 }
