@@ -21,6 +21,9 @@ export function packageFile(path: string): string {
   return join(root, path)
 }
 
+/** The `quorate` executable. Under a process manager such as PM2, `process.argv[1]` is that manager's launcher. */
+export const executablePath = (): string => packageFile(IS_SOURCE ? 'src/cli/quorate.cts' : 'dist/cli/quorate.cjs')
+
 /** Loads a dependency synchronously, at its first use. */
 export function requireDependency(name: string): unknown {
   try {

@@ -1,6 +1,6 @@
 // Runs `quorate dev`: a local cluster with one process per node, as in production.
 import pc from 'picocolors'
-import { IS_SOURCE, packageFile } from '../../package-root.ts'
+import { executablePath } from '../../package-root.ts'
 import { watchReader } from '../../platform/reader-watch.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 import { prepareCertificates } from './dev-certificates.ts'
@@ -47,7 +47,7 @@ export async function runDev(options: DevCommandOptions): Promise<number> {
   const width = Math.max(...nodes.map(({ name }) => name.length))
   const colors = new Map(nodes.map(({ name }, at) => [name, COLORS[at % COLORS.length]!]))
   const supervisor = new DevSupervisor({
-    command: [process.execPath, ...ownNodeOptions(), ownScript(), 'serve'],
+    command: [process.execPath, ...ownNodeOptions(), executablePath(), 'serve'],
     env: childEnvironment(process.env),
     restart: options.restart,
     output: process.stderr,
@@ -119,11 +119,6 @@ async function announce(cluster: DevCluster, caFile: string | undefined): Promis
       setTimeout(resolve, LEADER_POLL_MS).unref()
     })
   }
-}
-
-/** The path of the executable, either compiled or as source. */
-function ownScript(): string {
-  return packageFile(IS_SOURCE ? 'src/cli/quorate.cts' : 'dist/cli/quorate.cjs')
 }
 
 /**

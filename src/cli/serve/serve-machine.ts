@@ -1,4 +1,5 @@
 // The processes of a machine: the one that runs the node of `main` and the store supervisor, and one for each store.
+import { executablePath } from '../../package-root.ts'
 import { killIfExitHangs } from '../../platform/exit-watchdog.ts'
 import { systemClock } from '../../system-clock.ts'
 import { realPath } from '../../server/config/absolute-paths.ts'
@@ -56,7 +57,7 @@ export function serveMachine(given: NodeConfig, warnings: readonly string[]): vo
     const { startWith } = await import('../../server/start-node.ts')
     const stores = await import('../../stores/supervisor.ts')
     if (supervisor === undefined) {
-      const program = { path: process.argv[1]!, permanentFailure: EXIT_PERMANENT_FAILURE }
+      const program = { path: executablePath(), permanentFailure: EXIT_PERMANENT_FAILURE }
       supervisor = new stores.StoreSupervisor(config, log, program, sharingOf(memory.limit))
       supervisor.start()
     }

@@ -1,11 +1,12 @@
 // Adds stores to a single machine with the data of release 0.2.0: the unfinished upgrade, too few machines, and a disk
 // that is full.
 import { existsSync } from 'node:fs'
-import { mkdtemp, rm, statfs } from 'node:fs/promises'
+import { mkdtemp, rm, statfs, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
+import { BIN } from '../../support/real-cluster.ts'
 import { unpackData } from '../../support/releases.ts'
 import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
 
@@ -57,4 +58,17 @@ it('all stores on a full disk reject writes and serve reads', async (context) =>
   }
   // Dropping a store frees space, so it must work on a full disk.
   await cluster.dropStore('events')
+})
+
+it("stores start if a process manager's launcher loads the executable, as PM2's does", async () => {
+  const bin = join(folder, 'launcher.cjs')
+  await writeFile(bin, `if (process.argv[2] !== 'serve') process.exit(1)\nrequire(${JSON.stringify(BIN)})\n`)
+  const managed = await StoreCluster.start({ nodes: 1, bin })
+  try {
+    await managed.createStore('orders', { on: ['n1'] })
+    await managed.ready('orders')
+    expect((await managed.list()).stores).toMatchObject([{ name: 'orders', clusterVersion: CLUSTER_VERSION_MAX }])
+  } finally {
+    await managed.close()
+  }
 })
