@@ -2,7 +2,7 @@
 // its settings, survive reloads without leaking, and hand over its leadership only after its job has finished.
 import assert from 'node:assert/strict'
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process'
-import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { buildSync } from 'esbuild'
@@ -216,8 +216,24 @@ async function frozen(): Promise<void> {
   }
 }
 
+/** Also stops the application while a request on a keep-alive connection is in progress. */
+async function fastify(): Promise<void> {
+  const app = new Application('fastify')
+  await restarted(app)
+  await reset()
+  const slow =
+    "app.get('/slow', () => client.put('trial/busy', '').then(() => new Promise((end) => setTimeout(end, 1000, 'ok'))))"
+  app.write('main.js', readFileSync(app.path('main.js'), 'utf8').replace('let isStopping', `${slow}\n$&`))
+  const child = app.start(['main.js'])
+  await leads(0)
+  const response = fetch(`http://localhost:${port}/slow`)
+  await until('the request has started', () => client.get('trial/busy'))
+  await stopsGracefully(child, 0)
+  assert.equal((await response).headers.get('connection'), 'close')
+}
+
 const TRIALS = {
-  fastify: () => restarted(new Application('fastify')),
+  fastify,
   nestjs: () => restarted(new Application('nestjs'), '--experimentalDecorators', '--emitDecoratorMetadata'),
   nextjs,
   vite,

@@ -375,7 +375,13 @@ export class Client {
     body: (transaction: Transaction) => Promise<T> | T,
     options: TransactionOptions = {},
   ): Promise<T> {
-    return this.#core.drain.write('transaction', () => runOptimisticTransaction(this.#core, body, options))
+    // `Drain.write` would push the caller out of the stack traces that locate a misuse.
+    this.#core.drain.beginWrite('transaction')
+    try {
+      return await runOptimisticTransaction(this.#core, body, options)
+    } finally {
+      this.#core.drain.endWrite()
+    }
   }
 
   // Watches and settings
@@ -501,7 +507,7 @@ export class Client {
     }
     const run = async (): Promise<T> => runLocked(await this.lock(name, options), start, options.timeoutMs)
     const running = run()
-    drain.track(running)
+    drain.trackLocked(running)
     return await running
   }
 
@@ -728,11 +734,12 @@ export class Client {
   /**
    * Lets running work finish, and then closes the client and the clients that `store` and `shards` returned. Resolves
    * with true if everything has finished within `graceMs`, and with false otherwise.
-   * - It closes registrations, and aborts the signals of `lead` functions. Waiters and new locked work fail with CLOSED,
-   *   unless a running `withLock` or `runOnce` function has started them.
+   * - It closes registrations, and aborts the signals of `lead` functions.
+   * - Waiting and new requests for locks, permits and elections fail with CLOSED, unless they come from a running
+   *   `withLock` or `runOnce` function. Catch that error, because an unhandled rejection ends the process.
    * - It waits for `withLock`, `runOnce` and `lead` functions, and releases each lock after its function has returned.
    *   Other calls keep working meanwhile.
-   * - It then rejects new writes with CLOSED, and waits for the pending ones.
+   * - It then rejects new writes and transactions with CLOSED, and waits for the pending ones.
    * - It does not release or wait for any other lock, permit or lease. They expire after the client is closed.
    *
    * A second call returns the result of the first. To end the wait early, call `close`.

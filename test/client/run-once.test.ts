@@ -65,9 +65,9 @@ test('a job that keeps failing with a retryable error is reported once, backs of
   const result = anna.runOnce('job', 1, run, { onProblem, signal: controller.signal }).catch((error) => error)
   await cluster.advance('10s')
   controller.abort()
-  expect(await result).toMatchObject({ code: 'ABORTED' })
+  expect(await result).toMatchObject({ code: 'ABORTED', outcome: 'unknown' })
   expect(run.mock.calls.length).toSatisfy((calls) => calls > 5 && calls < 30)
-  expect(onProblem.mock.calls).toMatchObject([[{ message: 'the job "job" is run again for 1: slow' }]])
+  expect(onProblem.mock.calls).toMatchObject([[{ message: 'the job "job" for the slot 1 is run again: slow' }]])
 })
 
 test('a job whose lock is released by force runs again', async () => {
@@ -76,6 +76,22 @@ test('a job whose lock is released by force runs again', async () => {
   const run = vi.fn().mockImplementationOnce(release)
   expect(await anna.runOnce('job', 1, run, { onProblem: nothing })).toBe(true)
   expect(run).toHaveBeenCalledTimes(2)
+})
+
+test('a job that releases its own lock fails instead of running again', async () => {
+  const { anna } = await start()
+  const failure = new Error('failed')
+  await expect(anna.runOnce('job', 1, (lock) => lock.release())).rejects.toThrow('must not release its lock')
+  await expect(anna.runOnce('job', 1, (lock) => lock.release().then(() => Promise.reject(failure)))).rejects.toBe(
+    failure,
+  )
+})
+
+test('a job that is interrupted by close has an unknown outcome', async () => {
+  const { anna } = await start()
+  vi.spyOn(process, 'emitWarning').mockImplementationOnce(nothing)
+  onTestFinished(() => void vi.restoreAllMocks())
+  await expect(anna.runOnce('job', 1, () => anna.close())).rejects.toMatchObject({ code: 'CLOSED', outcome: 'unknown' })
 })
 
 test('an outage that the lock survives does not repeat the job', async () => {

@@ -159,6 +159,27 @@ describe.for([{}, { graceMs: 1_000 }])('a leader with %j', (options) => {
     expect(await other.election('e').leader()).toMatchObject({ token })
   })
 
+  test.for([true, false])('whose function returned earlier waits for withLock, which returns: %s', async (returns) => {
+    const { cluster, client, other } = await start()
+    const fence = await leading(client, () => {}, options)
+    const job = await paused(client, 'job', () => client.put('k', 'x', { fence }))
+    const shutdown = client.shutdown()
+    await cluster.advance('3s')
+    if (returns) job.resume()
+    await cluster.advance('5s')
+    expect([await shutdown, await other.count()]).toEqual([returns, Number(returns)])
+    expect((await other.election('e').leader())?.token).toBe(returns ? undefined : fence.token)
+  })
+
+  test('whose function returns on its signal does not wait for withLock', async () => {
+    const { cluster, client, other } = await start()
+    await leading(client, ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve)), options)
+    await paused(client, 'job')
+    void client.shutdown()
+    await cluster.settled()
+    expect(await other.election('e').leader()).toBeUndefined()
+  })
+
   test('resigns if its function fails', async () => {
     const { client, other } = await start()
     const [failure, onProblem] = [deferred(), vi.fn()]

@@ -111,10 +111,14 @@ export class Candidacy implements AsyncDisposable {
       drain.track(call)
       void call.then(() => this.#calls.delete(call))
       await stopped
+      // A function that returned before it was signalled has left its work to others, such as `withLock` functions.
+      const hasDelegated = !isRunning
       // The lease is still being renewed, so nobody else is elected meanwhile.
       if (graceMs > 0 && !lease.signal.aborted) await this.#awaitReturn(graceMs, lease.signal)
-      if (drain.hasBegun) await waitFor(context, call, undefined, lease.signal)
-      else if (graceMs > 0 && !lease.signal.aborted && this.#calls.size > 0)
+      if (drain.hasBegun && !lease.signal.aborted) {
+        await waitFor(context, hasDelegated ? drain.whenUnlocked() : call, undefined, lease.signal)
+        isRunning ||= hasDelegated && lease.signal.aborted
+      } else if (graceMs > 0 && !lease.signal.aborted && this.#calls.size > 0)
         supervisor.report(`${this.#subject} resigns, although its function is still running`)
     }
     this.#stoppedAtMs = clock.now()

@@ -16,6 +16,9 @@ import type { CallOptions } from '../options/options.ts'
 import { hasCode } from '../connection/supervisor.ts'
 import { warn } from '../errors/warning.ts'
 
+/** The locks whose `release` has been called. Their signals do not mean that they were lost. */
+export const RELEASED = new WeakSet<Lock>()
+
 /**
  * A held lock. The client keeps it alive until `release` is called. Pass it as `fence` to the writes that it protects.
  */
@@ -52,6 +55,7 @@ export class Lock {
    */
   async release(options: CallOptions = {}): Promise<void> {
     const valid = toleratedOptions(this.#core.checks, options, ALLOWED.call)
+    RELEASED.add(this)
     await leaveQueue(this.#core, { kind: 'lock', name: this.name, held: this }, this.#lease, valid)
   }
 

@@ -11,14 +11,14 @@ import { hasCode, isOutage, Supervisor } from '../connection/supervisor.ts'
 import { backoffMs } from '../connection/timing.ts'
 import { SYSTEM_CLOCK } from '../connection/transport.ts'
 import type { Entry } from '../entries/entry.ts'
-import { argumentError, ClientError } from '../errors/client-error.ts'
+import { argumentError, ClientError, type ClientErrorCode } from '../errors/client-error.ts'
 import { pageRequest } from '../keys/listing.ts'
 import { put } from '../keys/writes.ts'
 import { ALLOWED, checkFunction, checkOptions, checkText } from '../options/option-checks.ts'
 import type { CallOptions } from '../options/options.ts'
 import { op, when } from '../transactions/txn-steps.ts'
 import { Txn } from '../transactions/txn.ts'
-import { lockInfoRequest, type Lock } from './lock.ts'
+import { lockInfoRequest, RELEASED, type Lock } from './lock.ts'
 import type { LockOptions } from './lock-queue.ts'
 
 export interface RunOnceOptions extends Omit<LockOptions, 'waitMs'> {
@@ -51,22 +51,25 @@ export async function runOnce(
   const { rememberMs = REMEMBER_MS_DEFAULT, ...lockOptions } = options
   const call = { timeoutMs: options.timeoutMs }
   const key = `cron/${job}/${slot}`
+  const subject = `the job ${JSON.stringify(job)} for the slot ${JSON.stringify(slot)}`
   const report = (problem: string, cause: unknown): void => {
     const reporter = new Supervisor(core, { name: 'runOnce', onProblem: options.onProblem, isNested: true })
-    reporter.report(`the job ${JSON.stringify(job)} ${problem}`, cause)
+    reporter.report(`${subject} ${problem}`, cause)
   }
   let runs = 0
   let failure: unknown
   for (let attempt = 0; ; attempt++) {
-    let isLost = false
+    let [hasLock, isLost] = [false, false]
     const run = async (lock: Lock): Promise<boolean> => {
+      hasLock = true
       try {
         if ((await core.get(key, call)) !== undefined) return false
-        if (++runs === 2) report(`is run again for ${slot}`, failure)
+        if (++runs === 2) report('is run again', failure)
         await body(lock)
+        if (RELEASED.has(lock)) throw unrecorded('BAD_PARAMETER', `${subject} must not release its lock`)
         await mark(core, key, rememberMs, lock, call)
       } catch (error) {
-        isLost = lock.signal.aborted || (await isReleased(core, lock, error, call))
+        isLost = !RELEASED.has(lock) && (lock.signal.aborted || (await isTakenAway(core, lock, error, call)))
         throw error
       }
       await removeOldMarkers(core, `cron/${job}/`, key, call).catch((error: unknown) => {
@@ -78,15 +81,23 @@ export async function runOnce(
     try {
       return await withLock(`cron/${job}`, run, lockOptions)
     } catch (error) {
-      if (!isLost && !(error instanceof ClientError && error.retryable)) throw error
-      failure = error
+      if (isLost || (error instanceof ClientError && error.retryable)) failure = error
+      else if (hasLock || runs === 0 || !(error instanceof ClientError)) throw error
+      else throw unrecorded(error.code, `${subject} was interrupted: ${error.message}`, failure)
     }
     if (attempt > 0) await pause(core.context, backoffMs(attempt, 0, core.context.prng), options.signal)
   }
 }
 
-/** A forced release rejects fenced writes before it aborts the signal. The job may also use the fence of another lock. */
-async function isReleased(core: ClientCore, lock: Lock, error: unknown, call: CallOptions): Promise<boolean> {
+const unrecorded = (code: ClientErrorCode, problem: string, cause?: unknown): ClientError =>
+  new ClientError(code, `${problem}; it has run, but may not be recorded as done`, {
+    outcome: 'unknown',
+    retryable: false,
+    cause,
+  })
+
+/** A forced release rejects fenced writes before it aborts the signal. The fence may also be that of another lock. */
+async function isTakenAway(core: ClientCore, lock: Lock, error: unknown, call: CallOptions): Promise<boolean> {
   if (!hasCode(error, 'PRECONDITION_FAILED') || error.details['reason'] !== 'fenced') return false
   return (await core.run(lockInfoRequest(lock.name), call)).holder?.token !== lock.token
 }

@@ -3,7 +3,7 @@
 //   open ──► draining ──► flushing
 //
 // While it is draining, only running `withLock` functions may start locked work. Once all locked work has ended, it is
-// flushing: it rejects new writes, so that a steady stream of them cannot keep the pending ones from ever reaching zero.
+// flushing: it rejects new writes, because a steady stream of them would keep the client from ever being idle.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ClientClock } from '../connection/transport.ts'
 import { shutdownError } from '../errors/client-error.ts'
@@ -40,6 +40,7 @@ export class Drain {
   #writes = 0
   /** The objects that have not been told to stop, each with the function that protects it for as long as it runs. */
   readonly #objects = new Map<Stoppable, LockedCall | undefined>()
+  readonly #locked = new Set<Promise<unknown>>()
   readonly #listeners = new Set<() => void>()
 
   get hasBegun(): boolean {
@@ -58,10 +59,22 @@ export class Drain {
     if (object !== undefined) this.#objects.set(object, isWaiter || this.hasBegun ? LOCKED_CALL.getStore() : undefined)
     const end = (): void => {
       this.#work--
+      this.#locked.delete(work)
       if (object !== undefined) this.#objects.delete(object)
       this.#notify()
     }
     work.then(end, end)
+  }
+
+  /** Tracks a call of `withLock`. */
+  trackLocked(call: Promise<unknown>): void {
+    this.#locked.add(call)
+    this.track(call)
+  }
+
+  /** Resolves when the current calls of `withLock` have settled. */
+  whenUnlocked(): Promise<unknown> {
+    return Promise.allSettled(this.#locked)
   }
 
   /** Pair it with `endWrite`. `continues` marks a step of a call that was admitted earlier. */
