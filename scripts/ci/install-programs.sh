@@ -14,6 +14,18 @@ if [[ -n $conda ]]; then
   xargs micromamba "$verb" -q -y -p "$1" --override-channels -c conda-forge <<<"$conda"
 fi
 
+# The test kit reads the fake timers of these runners, whose internals differ between releases. npm mostly waits for
+# the registry, so they are installed in the background.
+trap wait EXIT
+mkdir -p "$1/bin"
+for runner in jest@29.7.0 jest@30.5.2 vitest@3.2.7 vitest@5.1.2; do
+  name=${runner%%.*}
+  name=${name/@/-}
+  [[ ! -e $1/bin/$name ]] || continue
+  npm install --prefix "$1/$name" --ignore-scripts --no-audit --no-fund --loglevel=error "$runner" &&
+    ln -sf "../$name/node_modules/.bin/${runner%@*}" "$1/bin/$name" &
+done
+
 # These are not development dependencies, because openapi-typescript needs an older TypeScript than the project's.
 if [[ ! -e $1/bin/redocly || ! -e $1/bin/openapi-typescript ]]; then
   npm install --prefix "$1/openapi" --ignore-scripts --no-audit --no-fund --loglevel=error \

@@ -95,6 +95,24 @@ test('advances the fake timers of the test without skipping any', async () => {
   expect(ends).toHaveLength(1)
 })
 
+test.each([
+  ['no field', () => undefined],
+  ['another container', (timers) => ({ heap: Object.values(timers) })],
+  ['other due times', (timers) => Object.values(timers).map(({ callAt }) => ({ dueAt: callAt }))],
+])('skips no timer of a clock whose private timers have %s', async (_, disguise) => {
+  vi.useFakeTimers()
+  const { clock } = setTimeout
+  setTimeout.clock = new Proxy(clock, {
+    get: (_clock, name) => (name === 'timers' ? disguise(clock.timers ?? {}) : clock[name]),
+  })
+  await using cluster = await testCluster({ nodes: 1, realTime: false })
+  const client = cluster.client()
+  const poll = () => setTimeout(() => void client.add('polls').then(poll), 30)
+  poll()
+  await cluster.advance('3s')
+  expect((await client.get('polls')).text()).toBe('100')
+})
+
 test('works while timers and microtasks are faked', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'setImmediate', 'setInterval', 'queueMicrotask', 'performance', 'Date'] })
   await using cluster = await testCluster()
