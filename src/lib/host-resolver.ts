@@ -22,10 +22,14 @@ export interface ResolvedAddress {
 /** A list of addresses is never empty. A failure is the error of the lookup. */
 export type Resolution = readonly ResolvedAddress[] | Error
 
-/** Like `dns.lookup` with `all`. It must not call back before it has returned. */
+/**
+ * Like `dns.lookup` with `all`. It must not call back before it has returned. `isKnown` means that
+ * ENOTFOUND would discard addresses.
+ */
 export type SystemLookup = (
   host: string,
   done: (error: LookupError | null, addresses: ResolvedAddress[]) => void,
+  isKnown: boolean,
 ) => void
 
 type LookupError = Error & { readonly code?: string | undefined }
@@ -109,12 +113,13 @@ export class HostResolver {
     const silentSinceMs = outage !== undefined && startedAtMs < outage.untilMs ? outage.sinceMs : startedAtMs
     const lookup: Lookup = { startedAtMs, silentSinceMs, waiters: new Set() }
     this.#lookups.set(host, lookup)
-    this.#systemLookup(host, (error, addresses) => {
+    const done: Parameters<SystemLookup>[1] = (error, addresses) => {
       this.#lookups.delete(host)
       const resolution =
         error === null ? this.#remember(host, addresses, lookup) : this.#afterFailure(host, error, lookup)
       for (const waiter of lookup.waiters) waiter(resolution)
-    })
+    }
+    this.#systemLookup(host, done, this.#known.has(host))
     return lookup
   }
 

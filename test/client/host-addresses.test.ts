@@ -259,6 +259,8 @@ test('connections are kept while the name does not exist', async () => {
   const client = open()
   await client.put('key', 'value')
   name.error = Object.assign(new Error('getaddrinfo ENOTFOUND'), { code: 'ENOTFOUND', syscall: 'getaddrinfo' })
+  const query = vi.spyOn(dns.promises.Resolver.prototype, 'resolve4').mockRejectedValue(name.error)
+  onTestFinished(() => query.mockRestore())
   // The resolver may return the known addresses until it has seen the failure.
   const failure = () => open().version(undefined, { timeoutMs: 300 }).then(String, String)
   await expect.poll(failure).toMatch(/the DNS lookup failed: getaddrinfo ENOTFOUND/)
