@@ -1,5 +1,6 @@
-// The default transport. It loads undici on the first request, because undici takes longer to load than the rest of the
-// client.
+// The default transport. It loads undici only once a client exists, because undici takes longer to load than the rest of
+// the client.
+import { messageOf } from '../../lib/errors.ts'
 import type { TlsClientOptions } from '../options/options.ts'
 import type { ExpectedStore } from './store-tracking.ts'
 import { ClientTls } from './tls.ts'
@@ -12,9 +13,12 @@ import {
 } from './transport.ts'
 import type { UndiciTransport } from './undici-transport.ts'
 
+const importTransport = () => import('./undici-transport.ts')
+
 export class LazyTransport implements Transport {
   readonly #tls: ClientTls
   readonly #store: ExpectedStore | undefined
+  readonly #preloading: Promise<unknown>
   #loading: Promise<UndiciTransport> | undefined
   #loaded: UndiciTransport | undefined
 
@@ -22,6 +26,8 @@ export class LazyTransport implements Transport {
   constructor(tls: TlsClientOptions = {}, store?: ExpectedStore) {
     this.#store = store
     this.#tls = new ClientTls(tls)
+    // A deployment may replace the package before the first request. That request reports any failure.
+    this.#preloading = importTransport().catch(() => {})
   }
 
   send(request: TransportRequest): Promise<TransportResponse> {
@@ -33,7 +39,8 @@ export class LazyTransport implements Transport {
   }
 
   async close(): Promise<void> {
-    await (await this.#loading)?.close()
+    await Promise.allSettled([this.#preloading, this.#loading])
+    await this.#loaded?.close()
   }
 
   async #first<T>(request: TransportRequest, send: (transport: UndiciTransport) => Promise<T>): Promise<T> {
@@ -45,9 +52,15 @@ export class LazyTransport implements Transport {
     return send(transport)
   }
 
+  /** A failed import is not remembered, because the package may be back for the next attempt. */
   #load(): Promise<UndiciTransport> {
-    this.#loading ??= import('./undici-transport.ts').then(
+    this.#loading ??= importTransport().then(
       (module) => (this.#loaded = new module.UndiciTransport(this.#tls, this.#store)),
+      (error: unknown) => {
+        this.#loading = undefined
+        const advice = 'if the package was replaced while this process was running, restart the process'
+        throw new TransportError('not-sent', `cannot load a part of the client (${advice}): ${messageOf(error)}`, error)
+      },
     )
     return this.#loading
   }
