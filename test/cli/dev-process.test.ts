@@ -1,7 +1,7 @@
 // Tests `quorate dev` as a process with real nodes: restart after a kill, shutdown, resizing, and that no child
 // outlives it.
-import { spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { execFileSync, spawn } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -43,6 +43,26 @@ it('runs a cluster that survives a kill, restarts the node, and exits with 0 lea
   const pids = pidsIn(running.output())
   expect(pids).toHaveLength(4)
   expect(pids.filter(isAlive)).toEqual([])
+})
+
+it('keeps only its own files out of Git, and says how to start afresh if some are missing', async () => {
+  const args = ['dev', '--nodes=1', '--tls', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`]
+  writeFileSync(join(directory, '.gitignore'), '*.log\n')
+  running = quorate(args)
+  await running.until(/Quorate is ready/)
+  running.child.kill('SIGINT')
+  await running.exitCode
+  expect(running.output()).not.toContain('afresh')
+  const git = (...words) => execFileSync('git', words, { cwd: directory, encoding: 'utf8' })
+  git('init', '--quiet')
+  expect(git('ls-files', '--others', '--exclude-standard')).toBe('.gitignore\n')
+
+  rmSync(join(directory, 'n1/groups/0/log'), { recursive: true })
+  running = quorate([...args, '--no-restart'])
+  expect(await running.exitCode).toBe(1)
+  expect(running.output()).toContain(
+    `start afresh, without any keys:\n  stop quorate dev, and delete ${directory}/n1\n`,
+  )
 })
 
 it('runs a store with HTTPS and prefixed log lines, restarts it with its node, and stops it', async () => {

@@ -1,15 +1,16 @@
 // The data directory of `quorate dev`, which has one subdirectory per node.
-import { readdirSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '../../lib/errors.ts'
+import { shellQuote } from '../../platform/shell.ts'
 import { lockDirectory } from '../../storage/directory-lock.ts'
 import { inspectDirectory, retireDirectory } from '../../storage/directory-state.ts'
 import { DataDirectoryError } from '../../storage/errors.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { CLOSE_DEADLINE_MS } from '../serve/serve-lifecycle.ts'
-import { DevError, nodeNames, type DevOptions, type ExistingNodes } from './dev-plan.ts'
+import { DevError, nodeNames, type DevNode, type DevOptions, type ExistingNodes } from './dev-plan.ts'
 
 const POLL_MS = 100
 
@@ -19,8 +20,31 @@ export const prepareDirectory = ({ dataDir, nodes }: DevOptions): Promise<Existi
     makeDirectories(dataDir, 0o777)
     const existing = await findExistingNodes(dataDir, nodeNames(nodes))
     for (const name of nodeNames(nodes)) makeDirectories(join(dataDir, name), 0o777)
+    for (const name of nodeDirectories(dataDir)) hideFromGit(join(dataDir, name))
     return existing
   })
+
+/**
+ * A project usually ignores `*.log`, so Git would commit a part of the data, which no node can open. The parent
+ * directory is left alone, because it may hold the project's own files.
+ */
+export function hideFromGit(directory: string): void {
+  try {
+    makeDirectories(directory, 0o777)
+    writeFileSync(join(directory, '.gitignore'), '*\n', { flag: 'wx' })
+  } catch {
+    // The file exists, or the directory is not writable, which its next user reports.
+  }
+}
+
+export function freshStartAdvice(dataDir: string, failed: string, nodes: readonly DevNode[]): string {
+  const directories = nodes.map(({ name }) => shellQuote(join(dataDir, name))).join(' ')
+  return (
+    `If ${failed} cannot start because its data is incomplete or damaged, you can start afresh, without any keys:\n` +
+    `  stop quorate dev, and delete ${directories}\n` +
+    '  if Git tracks these files, also commit their deletion\n'
+  )
+}
 
 /**
  * Rejects if another cluster is using the directory, because the nodes would otherwise crash and restart in a loop.

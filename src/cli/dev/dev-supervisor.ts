@@ -16,6 +16,9 @@ export interface SupervisorOptions {
   readonly output: Writable
   /** The colored prefix of a node's output, such as `n1|`. */
   prefix(name: string): string
+  beforeStart?(name: string): void
+  /** Called when a node has exited with an error code, unless it was asked to stop. */
+  onFailure?(name: string): void
 }
 
 export const RESTART_DELAY_MS = 2_000
@@ -67,6 +70,7 @@ export class DevSupervisor {
   #spawn(node: DevNode): void {
     const { command, env, output } = this.#options
     const [program, ...before] = command
+    this.#options.beforeStart?.(node.name)
     const child = spawnWithoutTerminal(program, [...before, ...node.args], env)
     this.#running.set(node.name, child)
     const prefix = this.#options.prefix(node.name)
@@ -77,6 +81,7 @@ export class DevSupervisor {
       if (hasEnded) return
       hasEnded = true
       this.#ended(node, how, code !== EXIT_PERMANENT_FAILURE)
+      if ((code ?? 0) !== 0 && !this.#isStopping) this.#options.onFailure?.(node.name)
     }
     child.once('error', (error) => end(`could not be started: ${error.message}`))
     child.once('exit', (code, signal) =>

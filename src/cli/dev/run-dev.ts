@@ -1,10 +1,11 @@
 // Runs `quorate dev`: a local cluster with one process per node, as in production.
+import { dirname, join } from 'node:path'
 import pc from 'picocolors'
 import { IS_SOURCE, packageFile } from '../../package-root.ts'
 import { watchReader } from '../../platform/reader-watch.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 import { prepareCertificates } from './dev-certificates.ts'
-import { checkUnused, prepareDirectory } from './dev-directory.ts'
+import { checkUnused, freshStartAdvice, hideFromGit, prepareDirectory } from './dev-directory.ts'
 import { changeMembers, type DevCluster } from './dev-members.ts'
 import { fetchLeader, bannerText, commandName } from './dev-output.ts'
 import {
@@ -15,6 +16,7 @@ import {
   type DevCertificates,
   type DevNode,
   type DevOptions,
+  type ExistingNodes,
 } from './dev-plan.ts'
 import { DevSupervisor } from './dev-supervisor.ts'
 
@@ -32,10 +34,12 @@ export interface DevCommandOptions extends DevOptions {
 /** Resolves with the exit code after all nodes have exited. */
 export async function runDev(options: DevCommandOptions): Promise<number> {
   let nodes: readonly DevNode[]
+  let existing: ExistingNodes
   let certificates: DevCertificates | undefined
   try {
-    const existing = await prepareDirectory(options)
+    existing = await prepareDirectory(options)
     if (options.tls === true) certificates = prepareCertificates(options.dataDir)
+    if (certificates !== undefined) hideFromGit(dirname(certificates.keyFile))
     nodes = planNodes(options, existing, certificates)
     await checkPorts(nodes)
     await checkUnused(options.dataDir)
@@ -46,12 +50,20 @@ export async function runDev(options: DevCommandOptions): Promise<number> {
   }
   const width = Math.max(...nodes.map(({ name }) => name.length))
   const colors = new Map(nodes.map(({ name }, at) => [name, COLORS[at % COLORS.length]!]))
+  let isAdvised = false
   const supervisor = new DevSupervisor({
     command: [process.execPath, ...ownNodeOptions(), ownScript(), 'serve'],
     env: childEnvironment(process.env),
     restart: options.restart,
     output: process.stderr,
     prefix: (name) => colors.get(name)!(`${name.padEnd(width)}|`),
+    // The directory may have been deleted to simulate a lost disk.
+    beforeStart: (name) => hideFromGit(join(options.dataDir, name)),
+    onFailure: (name) => {
+      if (isAdvised || !existing.has(name)) return
+      isAdvised = true
+      process.stderr.write(freshStartAdvice(options.dataDir, name, nodes))
+    },
   })
   forwardSignals(supervisor)
   stopOnClosedOutput(supervisor)
