@@ -82,9 +82,9 @@ export class Entry implements EntryFacts {
     return this.value === OMITTED_VALUE ? OMITTED_VALUE.toString() : decodeText(this.value)
   }
 
-  /** Parses the value as JSON. Throws a SyntaxError if it is not valid JSON. */
+  /** Parses the value as JSON, ignoring a byte-order mark. Throws a SyntaxError if it is not valid JSON. */
   json(): unknown {
-    return JSON.parse(this.text()) as unknown
+    return parseJsonText(this.text())
   }
 }
 
@@ -125,6 +125,9 @@ export const entryOfResult = (entry: KeyEntry, key: Key = keyOfString(entry.key)
 
 /** The default content type. */
 export const OCTET_STREAM = 'application/octet-stream'
+
+/** Ignores the byte-order mark that some editors and shells write. */
+export const parseJsonText = (text: string): unknown => JSON.parse(text.startsWith('\ufeff') ? text.slice(1) : text)
 
 const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 

@@ -1,9 +1,10 @@
 // Setting definitions, and conversion between setting values and the text stored for them.
+import { isDeepStrictEqual } from 'node:util'
 import { messageOf } from '../../lib/errors.ts'
 import { isObject, isRecord } from '../../lib/objects.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { jsonText } from '../options/json-text.ts'
-import type { Entry } from '../entries/entry.ts'
+import { parseJsonText, type Entry } from '../entries/entry.ts'
 import { isSchema, issuesText, type StandardSchema, type WithInput, type WithOutput } from '../options/schema.ts'
 
 /**
@@ -139,6 +140,8 @@ export interface StoredSetting {
   readonly text: string | undefined
   /** The possible interpretations of the stored text, most likely first. Empty if it cannot be parsed. */
   readonly candidates: readonly unknown[]
+  /** Returns the part of `text` that belongs to the setting. Requires a candidate. */
+  readonly ownText: () => string
 }
 
 /** Finds a setting in its own key or in the JSON of an enclosing group. The most recent write wins. */
@@ -151,8 +154,11 @@ export function storedSetting(
     const entry = entries.get(key)
     if (entry === undefined || entry.revision <= (latest?.revision ?? 0)) continue
     const text = textIn(entry)
-    const candidates = candidatesWithin(text, path.slice(path.length - depth))
-    if (candidates !== undefined) latest = { key, revision: entry.revision, by: entry.modifiedBy, text, candidates }
+    const within = path.slice(path.length - depth)
+    const candidates = candidatesWithin(text, within)
+    if (candidates === undefined) continue
+    const ownText = (): string => (depth === 0 ? text! : memberText(text!, within, candidates[0]))
+    latest = { key, revision: entry.revision, by: entry.modifiedBy, text, candidates, ownText }
   }
   return latest
 }
@@ -170,6 +176,15 @@ function candidatesWithin(text: string | undefined, path: readonly string[]): re
   return [found]
 }
 
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d[\d.eE+-]*)/g
+
+/** Returns the JSON text of the member at `path`, whose value is `member`. A number keeps its digits. */
+function memberText(group: string, path: readonly string[], member: unknown): string {
+  if (typeof member !== 'number') return JSON.stringify(member)
+  const quoted = group.replace(STRING_OR_NUMBER, (token, number) => (number === undefined ? token : `"${token}"`))
+  return candidatesWithin(quoted, path)![0] as string
+}
+
 /** Returns undefined if the value is not valid UTF-8. */
 function textIn(entry: Entry): string | undefined {
   try {
@@ -182,9 +197,10 @@ function textIn(entry: Entry): string | undefined {
 /** Strips the byte-order mark and trailing newline that editors and shells add. */
 const trimEditorArtifacts = (text: string): string => text.replace(/^\ufeff/, '').replace(/\r?\n$/, '')
 
-function jsonIn(text: string): unknown {
+/** Returns undefined if the text is not JSON. */
+export function jsonIn(text: string): unknown {
   try {
-    return JSON.parse(text)
+    return parseJsonText(text)
   } catch {
     return undefined
   }
@@ -208,13 +224,50 @@ export interface ParsedSetting {
   /** Undefined if the default is in use. */
   readonly candidate: unknown
   readonly value: unknown
+  /** The stored text of the setting, if it has any. */
+  readonly text?: string | undefined
+}
+
+type Parsed = ParsedSetting | { readonly problem: string }
+
+/** Like the stored value of a setting's own key. */
+export const storedText = (text: string): Pick<StoredSetting, 'candidates' | 'ownText'> => ({
+  candidates: candidatesOf(text),
+  ownText: () => text,
+})
+
+/** Validates a stored value, or returns the default if there is none. */
+export async function parseSetting(
+  setting: SettingDefinition,
+  stored: Pick<StoredSetting, 'candidates' | 'ownText'> | undefined,
+): Promise<Parsed> {
+  const found = await firstValid(setting, stored?.candidates ?? [undefined])
+  if (stored === undefined || 'problem' in found) return found
+  const text = stored.ownText()
+  const original = trimEditorArtifacts(text)
+  const exact = (await isAltered(setting, found, original)) ? await firstValid(setting, [original]) : found
+  return { ...('problem' in exact ? found : exact), text }
+}
+
+/**
+ * Whether a schema has converted the parsed text back, as `z.coerce.string()` does. It then sees `1.10` as `1.1`, and a
+ * long integer as a rounded one.
+ */
+async function isAltered(
+  { check }: SettingDefinition,
+  { candidate, value }: ParsedSetting,
+  text: string,
+): Promise<boolean> {
+  if (typeof candidate === 'string' || typeof value === 'number' || typeof value === 'boolean') return false
+  // oxlint-disable-next-line typescript/no-base-to-string -- this is what such a schema does
+  if (typeof candidate !== 'number') return typeof value === 'string' && value !== text && value === String(candidate)
+  if (typeof value === 'bigint') return !Number.isSafeInteger(candidate)
+  // The schema may transform the string further, so its result need not be a string.
+  return String(candidate) !== text && isDeepStrictEqual(await check(String(candidate)), { value })
 }
 
 /** Returns the first candidate that passes validation, or the first candidate's problem if none does. */
-export async function firstValid(
-  { check }: SettingDefinition,
-  readings: readonly unknown[],
-): Promise<ParsedSetting | { readonly problem: string }> {
+async function firstValid({ check }: SettingDefinition, readings: readonly unknown[]): Promise<Parsed> {
   let problem: string | undefined
   for (const reading of readings) {
     const validation = await check(reading)

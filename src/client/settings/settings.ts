@@ -1,6 +1,7 @@
 // Typed application settings stored under a prefix and kept up to date by a watch. Invalid values are reported and
 // ignored.
 import type { TxnCommand } from '../../api/commands.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
 import { deferred } from '../../lib/deferred.ts'
 import { isRecord, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
@@ -12,6 +13,7 @@ import {
   retryUntilTimeout,
   Supervisor,
   type ErrorPolicy,
+  type Failure,
   type RecoveryState,
 } from '../connection/supervisor.ts'
 import { inBackground } from '../connection/transport.ts'
@@ -25,12 +27,13 @@ import { ALLOWED, checkFunction, checkOptions } from '../options/option-checks.t
 import type { CallOptions, NotedOptions } from '../options/options.ts'
 import {
   changesIn,
-  firstValid,
   groupOf,
   isGroup,
+  parseSetting,
   settingsOf,
   textFor,
   storedSetting,
+  storedText,
   type ParsedSetting,
   type SettingGroup,
   type SettingDefinition,
@@ -39,6 +42,7 @@ import {
   type StoredSetting,
 } from './setting-values.ts'
 import { hasRoundedInteger } from './inexact-integers.ts'
+import { SettingsFile, type SavedSettings } from './settings-file.ts'
 import { UnknownSettings } from './unknown-settings.ts'
 
 /** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
@@ -60,6 +64,12 @@ export interface SettingsOptions extends CallOptions {
    * error still rejects.
    */
   readonly fallbackToDefaults?: boolean | undefined
+  /**
+   * The path of a file in which the client keeps the last known values. If the store is unavailable at startup,
+   * `settings` resolves with them within `timeoutMs`. They take precedence over `fallbackToDefaults`. A permission error
+   * still rejects. The file is not encrypted.
+   */
+  readonly cacheFile?: string | undefined
   /**
    * Timeout for each request in milliseconds (1 to 60,000). During the initial load, a timeout makes the load fail.
    * Once the settings are loaded, reads that time out are retried. Default: the client's `timeoutMs`.
@@ -99,6 +109,7 @@ export class Settings<D extends object> implements AsyncDisposable {
   readonly #supervisor: Supervisor
   readonly #listeners = new Set<SettingsListener<D>>()
   readonly #position: CopyPosition
+  readonly #file: SettingsFile | undefined
   #states: ReadonlyMap<SettingDefinition, State> = new Map()
   #values: SettingValues<D> | undefined
   #revision = -1
@@ -128,6 +139,8 @@ export class Settings<D extends object> implements AsyncDisposable {
     const clock = inBackground(core.context.clock)
     this.#supervisor = new Supervisor(core, { ...options, name: 'settings', subject, clock })
     this.#position = new CopyPosition(core, this.#supervisor, this.#prefix)
+    if (options.cacheFile !== undefined)
+      this.#file = new SettingsFile(core, this.#supervisor, options.cacheFile, this.#prefix)
   }
 
   /** @internal */
@@ -147,7 +160,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     return this.#values!
   }
 
-  /** False while `fallbackToDefaults` is in effect and nothing has been read from the store yet. */
+  /** False while `fallbackToDefaults` or `cacheFile` is in effect and nothing has been read from the store yet. */
   get isLoaded(): boolean {
     return this.#revision >= 0
   }
@@ -203,10 +216,11 @@ export class Settings<D extends object> implements AsyncDisposable {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Stops the updates. The values remain readable. */
+  /** Stops the updates, and finishes writing `cacheFile`. The values remain readable. */
   async close(): Promise<void> {
     this.#supervisor.close()
     await this.#ended
+    await this.#file?.written
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -222,34 +236,53 @@ export class Settings<D extends object> implements AsyncDisposable {
   /** Rejects if the initial load fails. After that, every failure is retried until the settings are closed. */
   async #open(): Promise<void> {
     const supervisor = this.#supervisor
-    let defaults: ReadonlyMap<SettingDefinition, State> | undefined
-    const fallback = deferred<void>()
+    const hasFallback = this.#file !== undefined || this.#options.fallbackToDefaults === true
+    const outage = deferred<Failure>()
     const policy: ErrorPolicy = (failure) => {
       if (this.#values !== undefined) return retryAll(failure)
-      if (defaults === undefined || !failure.isTransient) return retryUntilTimeout(failure)
-      this.#states = defaults
-      this.#values = valuesOf(this.#group, defaults, undefined) as SettingValues<D>
-      const message = `using the defaults for the settings under ${this.#prefix} until the store is available`
-      supervisor.degrade(failure.error, message)
-      fallback.resolve()
+      if (!hasFallback || !failure.isTransient) return retryUntilTimeout(failure)
+      outage.resolve(failure)
       return 'retry'
     }
-    const run = async (): Promise<void> => {
-      if (this.#options.fallbackToDefaults === true) defaults = await this.#defaults()
-      await this.#follow(policy)
-    }
     // Only the initial load can fail, and `ready` then rejects with the same error.
-    this.#ended = supervisor.endAfter(run()).catch(() => {})
-    await Promise.race([supervisor.ready, fallback.promise])
+    this.#ended = supervisor.endAfter(this.#follow(policy)).catch(() => {})
+    const failure = await Promise.race([supervisor.ready, outage.promise])
+    if (failure === undefined) return
+    const saved = isDenial(failure.error) ? undefined : await this.#file?.read()
+    const savedStates = saved && (await this.#statesOf((key) => saved.settings[key]?.text))
+    const states =
+      savedStates ?? (this.#options.fallbackToDefaults === true ? await this.#statesOf(() => undefined) : undefined)
+    // The load has continued meanwhile.
+    if (this.#values !== undefined || supervisor.hasEnded) return supervisor.ready
+    if (states === undefined) {
+      await this.close()
+      throw failure.error
+    }
+    this.#states = states
+    this.#values = valuesOf(this.#group, states, undefined) as SettingValues<D>
+    const source = savedStates === undefined ? 'the defaults' : `the file ${this.#options.cacheFile}`
+    supervisor.degrade(
+      failure.error,
+      `using ${source} for the settings under ${this.#prefix} until the store is available`,
+    )
   }
 
-  /** Returns undefined if a setting has no default. */
-  async #defaults(): Promise<ReadonlyMap<SettingDefinition, State> | undefined> {
+  /** Validates the texts of the file. Returns undefined if a setting has neither a valid text nor a default. */
+  async #statesOf(
+    textOf: (key: string) => string | undefined,
+  ): Promise<ReadonlyMap<SettingDefinition, State> | undefined> {
     const states = new Map<SettingDefinition, State>()
     for (const setting of this.#settings) {
-      const found = await firstValid(setting, [undefined])
-      if (!('value' in found)) return undefined
-      states.set(setting, { ...found, source: undefined })
+      const text = textOf(setting.keys[0]!)
+      let found = await parseSetting(setting, text === undefined ? undefined : storedText(text))
+      if ('problem' in found && text !== undefined) {
+        this.#supervisor.report(
+          `the setting ${setting.keys[0]} in the file ${this.#options.cacheFile} ${found.problem}`,
+        )
+        found = await parseSetting(setting, undefined)
+      }
+      if ('problem' in found) return undefined
+      states.set(setting, { ...found, source: found.text === undefined ? undefined : 'file' })
     }
     return states
   }
@@ -267,7 +300,7 @@ export class Settings<D extends object> implements AsyncDisposable {
           this.#revision = Math.min(this.#revision, 0)
           this.#unknown?.startListing()
         },
-        apply: async (event, isComplete) => {
+        apply: async (event, isComplete, store) => {
           if (event.kind === 'delete') {
             entries.delete(event.keyText)
             this.#unknown?.delete(event.keyText)
@@ -276,13 +309,17 @@ export class Settings<D extends object> implements AsyncDisposable {
             this.#unknown?.put(event.entry)
           }
           // Apply the initial listing, and all changes in a transaction, as one update.
-          if (isComplete) await this.#apply(entries, event)
+          if (isComplete) await this.#apply(entries, event, store)
         },
       },
     )
   }
 
-  async #apply(entries: ReadonlyMap<string, Entry>, { kind, revision }: WatchEvent): Promise<void> {
+  async #apply(
+    entries: ReadonlyMap<string, Entry>,
+    { kind, revision }: WatchEvent,
+    store: StoreIdentity | undefined,
+  ): Promise<void> {
     // Unknown keys are reported first, because a typo may be the reason that a required setting is missing.
     const unknown = this.#unknown?.takeReport()
     if (unknown !== undefined) this.#supervisor.report(unknown)
@@ -292,6 +329,9 @@ export class Settings<D extends object> implements AsyncDisposable {
     this.#problems.clear()
     const previous = this.#values
     const values = valuesOf(this.#group, states, previous as JsonObject | undefined) as SettingValues<D>
+    const isChanged =
+      kind === 'sync' || this.#settings.some((setting) => states.get(setting) !== this.#states.get(setting))
+    if (isChanged) this.#file?.save(recordsOf(states, revision), store)
     this.#states = states
     this.#values = values
     this.#revision = revision
@@ -305,7 +345,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     const stored = storedSetting(setting, entries)
     const source = stored && JSON.stringify({ ...stored, text: undefined })
     if (known !== undefined && known.source === source) return known
-    const found = await firstValid(setting, stored?.candidates ?? [undefined])
+    const found = await parseSetting(setting, stored)
     if ('value' in found) {
       warnIfRounded(setting, stored, found)
       return { ...kept(found, known), source }
@@ -337,15 +377,26 @@ export class Settings<D extends object> implements AsyncDisposable {
       })
       if (earlier === undefined) break
       stored = storedSetting(setting, new Map(earlier.flatMap((entry) => (entry ? [[entry.keyText, entry]] : []))))
-      const found = await firstValid(setting, stored?.candidates ?? [undefined])
+      const found = await parseSetting(setting, stored)
       if ('value' in found) return found
     }
     const known = this.#states.get(setting)
     if (known !== undefined) return known
-    const fallback = await firstValid(setting, [undefined])
+    const fallback = await parseSetting(setting, undefined)
     return 'value' in fallback ? fallback : undefined
   }
 }
+
+/** If a default stands in for an invalid value, the file keeps what it has, which may be the last valid value. */
+const recordsOf = (states: ReadonlyMap<SettingDefinition, State>, revision: number): SavedSettings =>
+  Object.fromEntries(
+    [...states]
+      .filter(([, { source, text }]) => source === undefined || text !== undefined)
+      .map(([{ keys }, { text }]) => [keys[0]!, { revision, text }]),
+  )
+
+/** A gateway's own rejection counts as an outage elsewhere, because it does not come from a node. */
+const isDenial = (error: unknown): boolean => error instanceof ClientError && [401, 403].includes(error.status ?? 0)
 
 /** The value stays in use, so this is not a problem for `onProblem`, which may exit. */
 function warnIfRounded({ keys }: SettingDefinition, stored: StoredSetting | undefined, found: ParsedSetting): void {
@@ -360,7 +411,7 @@ const kept = (found: ParsedSetting, known: ParsedSetting | undefined): ParsedSet
   known !== undefined &&
   found.candidate !== undefined &&
   JSON.stringify(found.candidate) === JSON.stringify(known.candidate)
-    ? known
+    ? { ...known, text: found.text }
     : found
 
 /** Builds the `values` object, reusing unchanged groups. */

@@ -3,7 +3,7 @@
 // from it. This works because all nodes send the events of a revision in the same order.
 import { HEARTBEAT_HEADER } from '../../api/headers.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
-import { isOtherStore, lacksKnownId, parseStoreIdentity } from '../../api/store-identity.ts'
+import { isOtherStore, lacksKnownId, parseStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
@@ -89,6 +89,10 @@ export class ChangeFeed {
   /** All changes up to this revision have been delivered. Undefined until that is known. */
   get revision(): number | undefined {
     return this.#next === undefined ? undefined : this.#next - 1
+  }
+
+  get store(): StoreIdentity | undefined {
+    return this.#store.identity
   }
 
   /** Whether a node has returned a page or accepted the stream. */
@@ -285,7 +289,11 @@ export interface Follower {
    * `isComplete` is true if the events so far form the state at one revision, and false within the listing or within a
    * transaction. Return true to stop following.
    */
-  apply(event: WatchEvent, isComplete: boolean): boolean | void | Promise<boolean | void>
+  apply(
+    event: WatchEvent,
+    isComplete: boolean,
+    store: StoreIdentity | undefined,
+  ): boolean | void | Promise<boolean | void>
 }
 
 /**
@@ -310,7 +318,7 @@ export function follow(
     for await (const event of feed.read()) {
       if (supervisor.hasEnded) throw supervisor.cancellation()
       isApplying = true
-      if ((await follower.apply(event, (feed.revision ?? -1) >= event.revision)) === true) return
+      if ((await follower.apply(event, (feed.revision ?? -1) >= event.revision, feed.store)) === true) return
       isApplying = false
     }
   }

@@ -177,6 +177,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'node:perf_hooks',
       'node:timers',
       'node:tls',
+      'node:util',
     ],
   },
   /** An application that accesses the store only through the public client. */
