@@ -1,5 +1,5 @@
-// The default transport. It loads undici only once a client exists, because undici takes longer to load than the rest of
-// the client.
+// The default transport. It loads undici only once a client exists, because undici takes longer to load than the rest
+// of the client.
 import { messageOf } from '../../lib/errors.ts'
 import type { TlsClientOptions } from '../options/options.ts'
 import type { ExpectedStore } from './store-tracking.ts'

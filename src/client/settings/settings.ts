@@ -66,8 +66,8 @@ export interface SettingsOptions extends CallOptions {
   readonly fallbackToDefaults?: boolean | undefined
   /**
    * The path of a file in which the client keeps the last known values. If the store is unavailable at startup,
-   * `settings` resolves with them within `timeoutMs`. They take precedence over `fallbackToDefaults`. A permission error
-   * still rejects. The file is not encrypted.
+   * `settings` resolves with them within `timeoutMs`. They take precedence over `fallbackToDefaults`. A permission
+   * error still rejects. The file is not encrypted.
    */
   readonly cacheFile?: string | undefined
   /**
