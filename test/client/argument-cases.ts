@@ -42,7 +42,7 @@ export const VALID = {
     Object.entries({
       number:
         'timeoutMs ttlMs waitMs graceMs rememberMs maxStaleMs minRevision revision ifRevision limit pageSize attempts inflightMax waitingMax port shards',
-      text: 'name note owner key prefix from cursor separator contentType token tokenFile by endpoints',
+      text: 'name note owner key prefix from cursor separator contentType token tokenFile cacheFile by endpoints',
       boolean:
         'ifAbsent ifExists prev sessions strict reverse keysOnly initial values dryRun batches ignoreUnknownKeys fallbackToDefaults waitForCluster followAdvertised',
       function: 'onProblem onProgress',
@@ -191,8 +191,14 @@ export const SUBJECTS = {
   ],
   counter: [(client) => client.counter('k'), { add: [AMOUNT, OPTIONS], value: [OPTIONS] }],
   watcher: [(client) => client.watch({ key: 'other' }), { next: [], return: [] }],
-  mirror: [(client) => client.mirror('k'), { get: [KEY], has: [KEY], keys: [], values: [], onChange: [FUNCTION] }],
-  settings: [(client) => client.settings('s/', { a: 1 }), { set: [arg({ a: 2 }), OPTIONS], onChange: [FUNCTION] }],
+  mirror: [
+    (client) => client.mirror('k'),
+    { get: [KEY], has: [KEY], keys: [], values: [], onChange: [FUNCTION], refresh: [OPTIONS] },
+  ],
+  settings: [
+    (client) => client.settings('s/', { a: 1 }),
+    { set: [arg({ a: 2 }), OPTIONS], onChange: [FUNCTION], refresh: [OPTIONS] },
+  ],
   lease: [(client) => client.lease({ ttlMs: 60_000 }), { revoke: [OPTIONS] }],
   lock: [(client) => client.lock('held'), { release: [OPTIONS] }],
   election: [

@@ -312,6 +312,12 @@ export const CASES = {
       keys: (mirror) => [...mirror.keys()],
       values: (mirror) => [...mirror.values()],
       'Symbol.iterator': (mirror) => [...mirror],
+      refresh: (mirror, c, p) =>
+        each(
+          () => c.put(`${p}n`, BYTES),
+          () => mirror.refresh(),
+          () => mirror.get(`${p}n`),
+        ),
       onChange: (mirror, c, p) =>
         Promise.all([new Promise((resolve) => mirror.onChange(resolve)), c.put(`${p}n`, BYTES)]),
     },
@@ -324,6 +330,12 @@ export const CASES = {
         each(
           () => settings.set({ n: 8 }),
           () => settings.set({ n: 'x' }),
+          () => settings.values,
+        ),
+      refresh: (settings, c, p) =>
+        each(
+          () => c.put(`${p}n`, '9'),
+          () => settings.refresh(),
           () => settings.values,
         ),
       onChange: (settings) =>

@@ -4,7 +4,7 @@ import { electionLeader, LockInfoAnswer, type LockPlace } from '../../api/json/c
 import { isOtherStore } from '../../api/store-identity.ts'
 import { parseDocument, rejectField, successfulJson } from '../connection/responses.ts'
 import type { ClientCore } from '../core.ts'
-import { decodeText } from '../entries/entry.ts'
+import { decodeText, parseJsonText } from '../entries/entry.ts'
 import { valueOfJson } from '../entries/json.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { issuerOf, setIssuer } from '../errors/issuer.ts'
@@ -149,7 +149,7 @@ class ElectionLeader implements Leader {
   }
 
   json(): unknown {
-    return JSON.parse(this.text()) as unknown
+    return parseJsonText(this.text())
   }
 }
 

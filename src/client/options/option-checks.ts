@@ -86,7 +86,7 @@ export const ALLOWED = {
   mirror: new Set<string>([...RECOVERY, 'waitForCluster', 'keysOnly']),
   mirrorPrefix: new Set<string>([...RECOVERY, 'waitForCluster', 'keysOnly', 'prefix']),
   observe: new Set<string>([...RECOVERY, 'waitForCluster']),
-  settings: new Set<string>([...RECOVERY, 'ignoreUnknownKeys', 'fallbackToDefaults']),
+  settings: new Set<string>([...RECOVERY, 'ignoreUnknownKeys', 'fallbackToDefaults', 'cacheFile']),
   lock: new Set<string>([...RECOVERY, 'ttlMs', 'waitMs', 'owner']),
   line: new Set<string>([...RECOVERY, 'ttlMs']),
   campaign: new Set<string>([...RECOVERY, 'ttlMs', 'waitMs', 'owner']),
@@ -231,6 +231,8 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'from':
     case 'to':
       return typeof value === 'string' || value instanceof Uint8Array ? undefined : 'a string or a Uint8Array'
+    case 'cacheFile':
+      return typeof value === 'string' && value !== '' ? undefined : 'the path of a file'
     case 'by':
       return isMemberName(value) ? undefined : `a name of ${MEMBER_NAME_FORM}`
     case 'lease':
