@@ -158,9 +158,10 @@ async function restarted(app: Application, ...flags: readonly string[]): Promise
   await stopsGracefully(child, 0)
 }
 
+const layout = (text: string): string =>
+  `export default ({ children }: { children: React.ReactNode }) => <html><body>${text}{children}</body></html>`
+
 async function nextjs(): Promise<void> {
-  const layout = (text: string): string =>
-    `export default ({ children }: { children: React.ReactNode }) => <html><body>${text}{children}</body></html>`
   const config = `export default { turbopack: { root: ${JSON.stringify(root)} } }`
   const app = new Application('nextjs', { 'app/layout.tsx': layout(''), 'next.config.js': config })
   const next = installed('next/dist/bin/next')

@@ -747,8 +747,13 @@ export class Client {
   async shutdown(options: ShutdownOptions = {}): Promise<boolean> {
     checkOptions(options, ALLOWED.shutdown)
     const { graceMs = GRACE_MS_DEFAULT } = options
-    this.#shutdown ??= Drain.run(() => this.#drains(), this.#core.context.clock, graceMs).finally(() => this.close())
-    return this.#shutdown
+    return (this.#shutdown ??= this.#drainAndClose(graceMs))
+  }
+
+  async #drainAndClose(graceMs: number): Promise<boolean> {
+    const hasFinished = await Drain.run(() => this.#drains(), this.#core.context.clock, graceMs)
+    await this.close()
+    return hasFinished
   }
 
   #drains(): [Drain, ...Drain[]] {

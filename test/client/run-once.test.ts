@@ -9,6 +9,7 @@ import { LOCAL, RealCluster } from '../support/real-cluster.ts'
 import { SEED } from '../support/seed.ts'
 
 const nothing = () => {}
+const marker = (atMs) => ({ runOnce: true, rememberMs: 1, atMs })
 const DAY_MS = 86_400_000
 
 async function start() {
@@ -123,7 +124,7 @@ test('others wait while a job hangs, until its machine is lost', async () => {
 
 test('a shutdown lets a job record its completion', async () => {
   const { anna, ben } = await start()
-  let shutdown
+  let shutdown: Promise<boolean>
   expect(await anna.runOnce('job', 1, () => void (shutdown = anna.shutdown()))).toBe(true)
   expect([await shutdown, await ben.runOnce('job', 1, nothing)]).toEqual([true, false])
 })
@@ -169,7 +170,6 @@ describe('a marker', () => {
     const cluster = await RealCluster.start({ bin: LOCAL, nodes: 1 })
     onTestFinished(() => cluster.close())
     await using client = new Client({ endpoints: cluster.urls })
-    const marker = (atMs) => ({ runOnce: true, rememberMs: 1, atMs })
     await client.putJson('cron/job/ahead', marker(Date.now() + DAY_MS))
     await client.putJson('cron/job/old', marker(Date.now()))
     await client.putJson('cron/job/behind', { ...marker(0), rememberMs: DAY_MS })

@@ -18,7 +18,7 @@ async function start(options = {}, seed = 1) {
 }
 
 /** Starts a `withLock` function that waits for `resume`, and then calls `rest`. */
-async function paused(client, name, rest = (_lock) => {}) {
+async function paused(client, name, rest = (_lock): unknown => undefined) {
   const [started, resumed] = [deferred(), deferred()]
   const result = client.withLock(name, async (lock) => {
     started.resolve(lock)
@@ -31,6 +31,10 @@ async function paused(client, name, rest = (_lock) => {}) {
 /** Resolves with the leadership of a `lead` function that calls `work`. */
 const leading = (client, work, options = {}) =>
   new Promise((resolve) => client.election('e').lead('', (one) => (resolve(one), work(one)), options))
+
+async function repeat(task) {
+  for (;;) await task()
+}
 
 const outcomeOf = (promise) => promise.catch((error) => error)
 
@@ -103,7 +107,7 @@ test.for(Object.keys(WAITERS))('a waiting and a new %s fail, and leave nothing b
 test('a nested waiter keeps its position for as long as its function runs', async () => {
   const { cluster, client, other } = await start()
   const [first] = [await other.lock('first'), await other.lock('second')]
-  let forgotten
+  let forgotten: Promise<unknown>
   const job = client.withLock('job', () => {
     forgotten = outcomeOf(client.lock('second'))
     return client.withLock('first', () => 'nested')
@@ -278,9 +282,6 @@ test.for(seedsOr(6))('at a random time, it cuts no function and no write under s
     () => client.add('writes', 1).then(() => acknowledged++),
     () => client.transaction((tx) => tx.add('writes', 1)).then(() => acknowledged++),
   ]
-  const repeat = async (task) => {
-    for (;;) await task()
-  }
   const loops = [...tasks, ...tasks, tasks[0]].map((task) => outcomeOf(repeat(task)))
   await cluster.advance(prng.below(300))
   hasBegun = true

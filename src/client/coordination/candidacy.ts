@@ -103,10 +103,11 @@ export class Candidacy implements AsyncDisposable {
         )
       const stopped = new Promise<void>((resolve) => void abortListeners.add(stop.signal, resolve))
       isRunning = true
-      const call = this.#work(leadership, work).then((hasFailed) => {
+      const onReturn = (hasFailed: boolean): void => {
         isRunning = false
         if (hasFailed) lease.abandon('the function of the leader failed')
-      })
+      }
+      const call = this.#work(leadership, work).then(onReturn)
       this.#calls.add(call)
       drain.track(call)
       void call.then(() => this.#calls.delete(call))
