@@ -92,6 +92,8 @@ test.each([
   ['backup', 60_000, (client) => client.backup({ timeoutMs: 1_000 }).next(), 'CONNECTION_LOST'],
 ])('%s waits for a silent node beyond timeoutMs, for %i ms', async (_, ms, call, code) => {
   const { cluster, client, stateAfter } = await open()
+  // Without an open session, a call would have sent nothing that it must undo.
+  await client.put('key', '')
   await cluster.freeze('n1')
   const calling = call(client)
   expect(await stateAfter(ms - 2 * STEP_MS, calling)).toBe('pending')
