@@ -108,8 +108,9 @@ function parseTrust(ca: PemInput, findings: Findings) {
   return { credentials: { ...trusting(anchors), allowPartialTrustChain: true }, authorities: withoutPem(anchors) }
 }
 
+/** OpenSSL follows the first certificate of a CA, so a root must precede its cross-signed copies. */
 const trusting = (parsed: readonly ParsedCertificate[]): TlsCredentials => ({
-  ca: joined(parsed),
+  ca: joined([...parsed.filter(isRoot), ...parsed.filter((each) => !isRoot(each))]),
   hasIssuerCycle: hasIssuerCycle(withoutPem(parsed)),
 })
 

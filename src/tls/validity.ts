@@ -71,5 +71,6 @@ export function currentAuthorities(bundle: readonly X509Certificate[]): X509Cert
   const isParent = (certificate: X509Certificate): boolean =>
     paths.some(([child, parent]) => parent !== undefined && child !== certificate && child!.checkIssued(certificate))
   const issuing = paths.filter(([certificate]) => !isParent(certificate!))
-  return issuing.sort((one, other) => endOf(one) - endOf(other)).at(-1) ?? []
+  // If CAs have signed each other, all of them may be parents.
+  return (issuing.length > 0 ? issuing : paths).sort((one, other) => endOf(one) - endOf(other)).at(-1) ?? []
 }

@@ -47,6 +47,8 @@ it.for([
   ['two CAs', 'a/b b/a', 'a', true],
   ['three CAs', 'a/b b/c c/a', 'a', true],
   ['two keys of one CA', 'r1/r2 r2/r1', 'r2', true],
+  ['cross-certificates before their roots', 'a/b b/a a/a b/b', 'a', true],
+  ['cross-certificates before one root', 'a/b b/a b/b', 'a', true],
   ['an ordinary CA file', 'a/b b/b', 'a', false],
 ])('a client logs in if both sides trust %s', async ([, pairs, issuer, usesLeakingMethod], context) => {
   const { bundle, identity } = openPki(context)
@@ -54,7 +56,8 @@ it.for([
   onTestFinished(() => leaking.mockRestore())
   const authorities = bundle(pairs)
   const ca = authorities.join('')
-  const { url } = await startTlsNode(identity(issuer), ca)
+  const { url, asAdmin } = await startTlsNode(identity(issuer), ca)
+  expect(await (await asAdmin('/metrics')).text()).toContain('_expiry_timestamp_seconds{use="client-ca"}')
   for (const chain of ['', authorities[0]]) {
     await using client = new Client({ endpoints: url, tls: { ca, ...identity(issuer, chain) }, timeoutMs: 60_000 })
     expect(await client.get('key')).toBeUndefined()
