@@ -90,15 +90,15 @@ describe('upgrade status', () => {
       2,
       [NEW, NEW, AWAY],
       0,
-      /^cluster version 2: no upgrade is in progress\n/,
-      ['ready', 'ready', 'start it; its release is unknown'],
+      /^cluster version 2: .*the release of n3 is unknown\n/,
+      ['ready', 'ready', 'start it'],
     ],
     [
       'with one cluster version and two releases',
       8,
       [NINE, TEN, NINE],
       0,
-      /^cluster version 8: the members run different releases: the newest is 0.10.0, but n1 runs 0.9.0, n3 runs 0.9.0\n/,
+      /^cluster version 8: some members run release 0.10.0, but n1 runs 0.9.0, and n3 runs 0.9.0\n/,
       ['upgrade it last, because it is the leader', 'ready', 'upgrade it'],
     ],
     [
@@ -106,7 +106,7 @@ describe('upgrade status', () => {
       7,
       [NINE, TEN, TEN],
       0,
-      /All members support version 8[^]*However, the members run different releases/,
+      /All members support version 8[^]*However, some members run release 0.10.0, but n1/,
       ['upgrade it', 'ready', 'ready'],
     ],
   ])('%s', async (_when, version, members, exitCode, summary, advice) => {
@@ -156,12 +156,19 @@ describe('upgrade finish', () => {
     const plain = await finish()
     expect(plain).toMatchObject({
       exitCode: 0,
-      stderr: expect.stringMatching(/^warning: .*not complete.*n3 runs 0.9.0/),
+      stderr: expect.stringMatching(/^warning: .*may be incomplete.*n3 runs 0.9.0/),
     })
     expect(plain.stdout.toString()).toBe(`cluster version ${clusterVersion}\n`)
     const { stdout, stderr, exitCode } = await finish('--json')
     expect([exitCode, JSON.parse(stdout.toString())]).toEqual([0, { clusterVersion }])
     expect(stderr).toContain('n3 runs 0.9.0')
+  })
+
+  test('warns about a member that is down, unless it is excluded', async () => {
+    answerWith(8, [TEN, TEN, AWAY], json(200, { clusterVersion: 8 }))
+    expect((await upgrade('finish')).stderr).toContain('the release of n3 is unknown')
+    answerWith(8, [TEN, TEN, AWAY], json(200, { clusterVersion: 8 }))
+    expect(await upgrade('finish', '--without', 'n3')).toMatchObject({ exitCode: 0, stderr: '' })
   })
 
   test('fails if a leader of the old release reports success while other members are ahead', async () => {

@@ -62,8 +62,8 @@ export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
     const pending = (stores: readonly StoreStatus[]) => stores.filter((store) => isBehind(store, clusterVersion))
     if (clusterVersion >= STORES_VERSION)
       await waitForStores(context, { pending, goal: `to follow main to version ${clusterVersion}`, json: options.json })
-    const difference = releaseDifference(cluster?.members ?? [])
-    if (difference !== undefined) await warn(io, options, `the upgrade is not complete, because ${difference}`)
+    const difference = releaseDifference(cluster?.members.filter(({ name }) => !without.includes(name)) ?? [])
+    if (difference !== undefined) await warn(io, options, `the upgrade may be incomplete: ${difference}`)
     const lead = difference === undefined ? 'the upgrade is finished: ' : ''
     if (options.json === true) await writeJson(io, { clusterVersion })
     else await write(io.stdout, `${lead}cluster version ${clusterVersion}\n`)
@@ -109,12 +109,13 @@ const newestRelease = (members: readonly MemberStatus[]): string | undefined =>
     .sort((one, other) => one.localeCompare(other, 'en', { numeric: true }))
     .at(-1)
 
+/** A member that is down counts too, because it is the most likely to have missed an upgrade. */
 function releaseDifference(members: readonly MemberStatus[]): string | undefined {
   const newest = newestRelease(members)
-  const older = members.filter(({ version }) => version !== null && version !== newest)
-  if (older.length === 0) return undefined
-  const releases = older.map(({ name, version }) => `${name} runs ${version}`).join(', ')
-  return printable(`the members run different releases: the newest is ${newest}, but ${releases}`)
+  const others = members
+    .filter(({ version }) => version !== newest)
+    .map(({ name, version }) => (version === null ? `the release of ${name} is unknown` : `${name} runs ${version}`))
+  return others.length === 0 ? undefined : printable(`some members run release ${newest}, but ${others.join(', and ')}`)
 }
 
 function summary(
@@ -141,7 +142,7 @@ function nextStepFor(member: MemberStatus, next: number | undefined, members: re
   const newest = newestRelease(members)
   const isUpgraded = (one: MemberStatus): boolean => supportsVersion(one, next ?? 0) && one.version === newest
   if (isUpgraded(member)) return 'ready'
-  if (member.version === null && next === undefined) return 'start it; its release is unknown'
+  if (member.version === null && next === undefined) return 'start it'
   const name = printable(member.name)
   if (member.supports === null) return `start it; if it is permanently lost: quorate upgrade finish --without ${name}`
   const isLast = members.every((other) => other === member || isUpgraded(other))
