@@ -100,9 +100,26 @@ test('its values are validated again', async () => {
   const mail = { version: schema((value) => ({ value: String(value) })) }
   await run({ checkout: true, mail })
   expect((await openInOutage({ checkout: 7, mail })).values).toEqual({ checkout: 7, mail: { version: '1.10' } })
-  expect(problems[0]).toMatch(/^the setting app\/checkout in the file .* is not a number/)
+  expect(problems[0]).toMatch(/^in the file .*, the setting app\/checkout is not a number/)
   const required = schema(() => ({ issues: [{ message: 'no' }] }))
   await expect(openInOutage({ checkout: required })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+})
+
+test('a setting that the file lacks is reported, and a file that lacks all of them is not used', async () => {
+  const { run, openInOutage, problems } = await start()
+  await run({ limit: 10 })
+  await expect(openInOutage({ checkout: true })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  expect((await openInOutage({ checkout: true, limit: 10 })).values.checkout).toBe(true)
+  expect(problems[0]).toMatch(/the setting app\/checkout is missing$/)
+})
+
+test('the JSON file of another program is not replaced', async () => {
+  const { run, cacheFile, problems } = await start()
+  fs.mkdirSync(dirname(cacheFile))
+  fs.writeFileSync(cacheFile, '{"name":"mine"}')
+  await run()
+  expect(fs.readFileSync(cacheFile, 'utf8')).toBe('{"name":"mine"}')
+  expect(problems).toEqual([expect.stringMatching(/it holds other JSON data$/)])
 })
 
 test('without a file, a start during an outage fails or uses the defaults, and writes nothing', async () => {
@@ -155,10 +172,12 @@ test('the file of another prefix or store is reported and ignored', async () => 
   await expect(openInOutage(DEFAULTS)).rejects.toThrow()
   await run()
   await expect(open(DEFAULTS, { client: orders, timeoutMs: 100 })).rejects.toThrow()
+  await expect(open(DEFAULTS, { client: store.client(), timeoutMs: 100 })).rejects.toThrow()
   await expect(openInOutage(DEFAULTS, { prefix: 'other/' })).rejects.toThrow()
   expect(problems.map((problem) => /prefix "app\/" of the store (\w+)$/.exec(problem)?.[1])).toEqual([
     'orders',
     'orders',
+    'main',
     'main',
     'main',
   ])
@@ -203,6 +222,22 @@ describe('a shared file', () => {
     await writer.put('app/limit', '20')
     await run({ limit: 10 })
     expect((await openInOutage(DEFAULTS)).values).toMatchObject({ checkout: false, limit: 20 })
+  })
+
+  test.each([
+    ['starts later', ['5', '50'], false],
+    ['has never seen a valid value', ['50'], false],
+    ['is running', ['5', '50', '60'], true],
+  ])('keeps a value that is invalid for another process that %s', async (_, texts, isRunning) => {
+    const { writer, open, run, openInOutage } = await start()
+    const strict = { limit: schema((value = 1) => (value <= 10 ? { value } : { issues: [{ message: 'too high' }] })) }
+    const running = isRunning ? await open({ ...strict, checkout: true }) : undefined
+    for (const text of texts) await writer.put('app/limit', text)
+    await run()
+    await writer.put('app/checkout', 'on')
+    await running?.refresh()
+    await (running ?? (await open(strict))).close()
+    expect((await openInOutage(DEFAULTS)).values.limit).toBe(Number(texts.at(-1)))
   })
 
   test('returns to a lower revision only for a store that was restored', async () => {

@@ -7,7 +7,7 @@
 import { promises as fs } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import type { StoreIdentity } from '../../api/store-identity.ts'
-import { MAIN_STORE } from '../../api/stores.ts'
+import { MAIN_STORE, STORE_LIMITS } from '../../api/stores.ts'
 import { crc32 } from '../../lib/checksum.ts'
 import { isObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
@@ -36,6 +36,19 @@ interface Contents {
 
 const checksumOf = (contents: unknown): number => crc32(Buffer.from(JSON.stringify(contents)))
 const isMissing = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ENOENT'
+
+/** Judges by the endpoints. A store's ports are those of `main` plus a multiple of 100. */
+function mayBeSameStore(name: string, saved: readonly string[], own: readonly string[]): boolean {
+  const offsets = own.flatMap((url) => saved.map((other) => portOffset(new URL(other), new URL(url))))
+  return (
+    offsets.includes(0) ||
+    (name === MAIN_STORE && !offsets.some((offset) => offset > 0 && offset % STORE_LIMITS.offsetStep === 0))
+  )
+}
+
+const portOf = ({ port, protocol }: URL): number => Number(port || (protocol === 'https:' ? 443 : 80))
+const portOffset = (from: URL, to: URL): number =>
+  from.hostname === to.hostname && from.pathname === to.pathname ? portOf(to) - portOf(from) : NaN
 
 /** Recursive mkdir never returns for a path under /proc. */
 async function makeDirectory(path: string): Promise<void> {
@@ -155,12 +168,14 @@ export class SettingsFile {
     if (!stats.isFile()) throw new Error('it is not a regular file')
     const json = jsonIn(await fs.readFile(this.#path, 'utf8'))
     const { checksum, ...rest } = isObject(json) ? json : {}
+    if (checksum === undefined && Object.keys(rest).length > 0) throw new Error('it holds other JSON data')
     if (rest['format'] !== FORMAT || checksum !== checksumOf(rest))
       return this.#report('ignoring', 'it is damaged, or has another format')
     const contents = rest as unknown as Contents
     const { prefix, store, endpoints } = contents
-    const name = storeName ?? (this.#endpoints.some((url) => endpoints.includes(url)) ? store.name : MAIN_STORE)
-    if (prefix === this.#prefix && store.name === name) return contents
+    const isOwnStore =
+      storeName === undefined ? mayBeSameStore(store.name, endpoints, this.#endpoints) : store.name === storeName
+    if (prefix === this.#prefix && isOwnStore) return contents
     return this.#report('ignoring', `it belongs to the prefix ${JSON.stringify(prefix)} of the store ${store.name}`)
   }
 

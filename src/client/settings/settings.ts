@@ -87,7 +87,15 @@ export type Defaults<D> = D & {
   readonly '~standard'?: 'pass a schema for each setting, such as z.object({ ... }).shape'
 }
 
-interface State extends ParsedSetting {
+/** The revision of settings that have not been loaded, and of a value that has not come from the store. */
+const NEVER = -1
+
+interface Substitute extends ParsedSetting {
+  /** Set if the value replaces an invalid one: a revision at which the store had this value, or NEVER. */
+  readonly storedAt?: number | undefined
+}
+
+interface State extends Substitute {
   /**
    * Identifies the stored value, even an invalid one. The revision alone is not enough, because a re-created store can
    * reuse it.
@@ -112,7 +120,7 @@ export class Settings<D extends object> implements AsyncDisposable {
   readonly #file: SettingsFile | undefined
   #states: ReadonlyMap<SettingDefinition, State> = new Map()
   #values: SettingValues<D> | undefined
-  #revision = -1
+  #revision = NEVER
   /**
    * Problems that have not been reported yet. A set removes duplicates, because one stored value can be invalid for
    * several settings.
@@ -199,8 +207,9 @@ export class Settings<D extends object> implements AsyncDisposable {
   }
 
   /**
-   * Resolves once `values` reflects every write that was acknowledged before this call. It normally takes
-   * one round trip. Rejects if that is not possible within the timeout, or if the settings are closed.
+   * Resolves once `values` reflects every write that was acknowledged before this call. As always, an invalid value is
+   * reported and ignored. It normally takes one round trip. Rejects after the timeout, with ABORTED if the settings are
+   * closed, and with CLOSED if the client is.
    */
   refresh(options: CallOptions = {}): Promise<void> {
     return this.#position.refresh(options)
@@ -249,9 +258,9 @@ export class Settings<D extends object> implements AsyncDisposable {
     const failure = await Promise.race([supervisor.ready, outage.promise])
     if (failure === undefined) return
     const saved = isDenial(failure.error) ? undefined : await this.#file?.read()
-    const savedStates = saved && (await this.#statesOf((key) => saved.settings[key]?.text))
-    const states =
-      savedStates ?? (this.#options.fallbackToDefaults === true ? await this.#statesOf(() => undefined) : undefined)
+    const isRelevant = this.#settings.some(({ keys }) => saved?.settings[keys[0]!] !== undefined)
+    const savedStates = isRelevant ? await this.#statesOf(saved!.settings) : undefined
+    const states = savedStates ?? (this.#options.fallbackToDefaults === true ? await this.#statesOf() : undefined)
     // The load has continued meanwhile.
     if (this.#values !== undefined || supervisor.hasEnded) return supervisor.ready
     if (states === undefined) {
@@ -267,18 +276,15 @@ export class Settings<D extends object> implements AsyncDisposable {
     )
   }
 
-  /** Validates the texts of the file. Returns undefined if a setting has neither a valid text nor a default. */
-  async #statesOf(
-    textOf: (key: string) => string | undefined,
-  ): Promise<ReadonlyMap<SettingDefinition, State> | undefined> {
+  /** Without `saved`, returns the defaults. Returns undefined if a setting has neither a valid text nor a default. */
+  async #statesOf(saved?: SavedSettings): Promise<ReadonlyMap<SettingDefinition, State> | undefined> {
     const states = new Map<SettingDefinition, State>()
     for (const setting of this.#settings) {
-      const text = textOf(setting.keys[0]!)
-      let found = await parseSetting(setting, text === undefined ? undefined : storedText(text))
-      if ('problem' in found && text !== undefined) {
-        this.#supervisor.report(
-          `the setting ${setting.keys[0]} in the file ${this.#options.cacheFile} ${found.problem}`,
-        )
+      const record = saved?.[setting.keys[0]!]
+      let found = await parseSetting(setting, record?.text === undefined ? undefined : storedText(record.text))
+      if (saved !== undefined && (record === undefined || 'problem' in found)) {
+        const problem = record !== undefined && 'problem' in found ? found.problem : 'is missing'
+        this.#supervisor.report(`in the file ${this.#options.cacheFile}, the setting ${setting.keys[0]} ${problem}`)
         found = await parseSetting(setting, undefined)
       }
       if ('problem' in found) return undefined
@@ -348,23 +354,23 @@ export class Settings<D extends object> implements AsyncDisposable {
     const found = await parseSetting(setting, stored)
     if ('value' in found) {
       warnIfRounded(setting, stored, found)
-      return { ...kept(found, known), source }
+      return { ...kept(found, known), source, storedAt: undefined }
     }
-    const valid = isListed ? await this.#lastValid(setting, stored) : known
+    const valid = isListed ? await this.#lastValid(setting, stored) : this.#asSubstitute(known)
     const problem =
       stored === undefined
         ? `the setting ${setting.keys[0]} is missing and has no default`
         : `the setting ${stored.key}${stored.by === undefined ? '' : `, written by ${stored.by},`} ${found.problem}`
     if (valid === undefined) throw argumentError('BAD_PARAMETER', problem)
     this.#problems.add(`${problem}; using ${valid.candidate === undefined ? 'the default' : 'the last valid value'}`)
-    return { ...kept(valid, known), source }
+    return { ...kept(valid, known), source, storedAt: valid.storedAt }
   }
 
   /**
    * Finds the last valid value in the history, so that processes that start later use the same value. Falls back to the
    * current value, then to the default.
    */
-  async #lastValid(setting: SettingDefinition, invalid: StoredSetting | undefined): Promise<ParsedSetting | undefined> {
+  async #lastValid(setting: SettingDefinition, invalid: StoredSetting | undefined): Promise<Substitute | undefined> {
     const { signal } = this.#supervisor
     let stored = invalid
     for (let steps = 0; steps < LOOK_BACK_MAX && stored !== undefined && stored.revision > 1; steps++) {
@@ -378,21 +384,25 @@ export class Settings<D extends object> implements AsyncDisposable {
       if (earlier === undefined) break
       stored = storedSetting(setting, new Map(earlier.flatMap((entry) => (entry ? [[entry.keyText, entry]] : []))))
       const found = await parseSetting(setting, stored)
-      if ('value' in found) return found
+      if ('value' in found) return { ...found, storedAt: revision }
     }
     const known = this.#states.get(setting)
-    if (known !== undefined) return known
+    if (known !== undefined) return this.#asSubstitute(known)
     const fallback = await parseSetting(setting, undefined)
-    return 'value' in fallback ? fallback : undefined
+    return 'value' in fallback ? { ...fallback, storedAt: NEVER } : undefined
+  }
+
+  #asSubstitute(known: State | undefined): Substitute | undefined {
+    return known && { ...known, storedAt: Math.min(known.storedAt ?? Infinity, this.#revision) }
   }
 }
 
-/** If a default stands in for an invalid value, the file keeps what it has, which may be the last valid value. */
+/** A substitute keeps its old revision, because the stored value may be valid for another process of the same file. */
 const recordsOf = (states: ReadonlyMap<SettingDefinition, State>, revision: number): SavedSettings =>
   Object.fromEntries(
-    [...states]
-      .filter(([, { source, text }]) => source === undefined || text !== undefined)
-      .map(([{ keys }, { text }]) => [keys[0]!, { revision, text }]),
+    [...states].flatMap(([{ keys }, { text, storedAt = revision }]) =>
+      storedAt === NEVER ? [] : [[keys[0]!, { revision: storedAt, text }]],
+    ),
   )
 
 /** A gateway's own rejection counts as an outage elsewhere, because it does not come from a node. */

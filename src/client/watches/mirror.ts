@@ -198,8 +198,8 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
   }
 
   /**
-   * Resolves once the mirror reflects every write that was acknowledged before this call. It normally takes
-   * one round trip. Rejects if that is not possible within the timeout, or if the mirror is closed.
+   * Resolves once the mirror reflects every write that was acknowledged before this call. It normally takes one round
+   * trip. Rejects after the timeout, with ABORTED if the mirror is closed, and with CLOSED if the client is.
    */
   async refresh(options: CallOptions = {}): Promise<void> {
     await this.#position.refresh(options).catch(async (error: unknown) => {
