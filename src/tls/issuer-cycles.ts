@@ -4,10 +4,11 @@ import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 
+const mayLeadTo = (one: X509Certificate, other: X509Certificate): boolean =>
+  one.fingerprint256 !== other.fingerprint256 && (one.issuer === other.subject || one.checkIssued(other))
+
 /** Errs towards true, because OpenSSL's choice among several matching issuers cannot be predicted. */
 export function hasIssuerCycle(trusted: readonly X509Certificate[]): boolean {
-  const mayLeadTo = (one: X509Certificate, other: X509Certificate): boolean =>
-    one.fingerprint256 !== other.fingerprint256 && (one.issuer === other.subject || one.checkIssued(other))
   // Certificates at which the search ends are removed, until only cycles and the paths into them remain.
   for (let rest = trusted.filter((certificate) => !certificate.checkIssued(certificate)); ;) {
     const continuing = rest.filter((one) => rest.some((other) => mayLeadTo(one, other)))

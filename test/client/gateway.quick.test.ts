@@ -23,7 +23,7 @@ test('calls, watches and locks work through a gateway path', async () => {
 
 test('a gateway may hide the names of nodes, but a response without any header of a node does not count', async () => {
   await using cluster = await ModelCluster.start()
-  const add = { then: [{ add: { key: 'orders', by: 1 } }] }
+  const add = JSON.parse('{"then":[{"add":{"key":"orders","by":1}}]}')
   const names = ['quorate-node', 'quorate-leader']
   await using hiding = await openGateway(cluster.endpoints[0]!, names)
   await using client = cluster.client({ endpoints: `${hiding.url}/store` })

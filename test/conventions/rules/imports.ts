@@ -87,7 +87,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   },
   tls: {
     inside: ['lib', 'secret-files.ts'],
-    outside: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:tls', 'node:util'],
+    outside: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:net', 'node:tls', 'node:util'],
   },
   /** Other modules list its files individually, so that they load only what they need. */
   platform: {
@@ -140,7 +140,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   },
   'server/http': {
     inside: ['lib', 'api', 'backup/format', 'revert', 'server/budget', 'system-clock.ts', 'tls/verification.ts'],
-    types: ['node/facade.ts', 'server/tls/client-issuers.ts'],
+    types: ['node/facade.ts', 'server/tls/client-issuers.ts', 'tls/material.ts'],
     outside: [
       'fastify',
       '@fastify/*',

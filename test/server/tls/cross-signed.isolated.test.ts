@@ -11,7 +11,7 @@ import { hasIssuerCycle } from '../../../src/tls/issuer-cycles.ts'
 import { programFor } from '../../support/programs.ts'
 import { startTlsNode } from '../../support/tls-node.ts'
 
-/** `signed('a', 'b')` is a certificate for the key `a`, issued by `b`. Names that differ in a final digit share a subject. */
+/** In a bundle, `a/b` is a certificate for the key `a`, issued by `b`. The keys `r1` and `r2` have one subject. */
 function openPki(context) {
   const program = programFor(context, 'openssl')
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-cross-signed-'))
