@@ -35,9 +35,14 @@ a flat object, or entries with "key" and "value", one per line or in an array. A
 is written; standard input is validated as it arrives. Unchanged keys are skipped, so you can resume an interrupted
 import by running the command again.
 
+With --prune, FILE must be a regular file, and all of its keys must be under PREFIX, which ends with / and refers to
+the names after --to-prefix. Once all writes have succeeded, the other keys under PREFIX are deleted, except those that
+have a lease or that another client wrote during the import. Every key that is written, deleted or kept is listed.
+
 Examples:
   quorate import all.jsonl
   quorate import all.jsonl --from-prefix config/ --to-prefix copy/
+  quorate import shop.json --prune shop/ --dry-run    preview making shop/ equal to the file
   etcdctl get --prefix '' -w json | quorate import -
   quorate import --from-etcd http://10.1.0.1:2379 --prefix shop/    follow a running etcd
 
@@ -45,8 +50,8 @@ With --from-etcd, applications can keep using etcd during the import. To cut ove
 "0 behind", press Ctrl-C, and restart them against this store.
 
 Exit codes: 0 all keys imported, 1 keys were skipped or the file is incomplete, 2 invalid usage or a malformed file,
-5 cluster unavailable, 6 not finished (run the command again). With --from-etcd: 1 also if the final check fails,
-130 or 143 if interrupted.`
+5 cluster unavailable, 6 not finished (run the command again). With --prune: 1 also if a key was kept because another
+client wrote it. With --from-etcd: 1 also if the final check fails, 130 or 143 if interrupted.`
 
 export function registerImport(program: Command, io: DataIo): void {
   const command = program
@@ -61,7 +66,14 @@ export function registerImport(program: Command, io: DataIo): void {
     .option('--key64', 'the prefixes are base64url, for binary keys')
     .addOption(new Option('--lease-ttl <TIME>', 'TTL for leased keys whose TTL is unknown').argParser(milliseconds))
     .option('--incomplete', 'import a truncated file')
-    .option('--dry-run', 'report what would be written, without writing it')
+    .addOption(
+      new Option('--prune <PREFIX>', 'also delete the keys under PREFIX that FILE lacks').conflicts([
+        'ifAbsent',
+        'incomplete',
+        'fromEtcd',
+      ]),
+    )
+    .option('--dry-run', 'report what would change, without changing it')
     .addOption(noteOption())
   withEtcdOptions(command)
   withCommonOptions(command, 'how long to wait for unavailable nodes', TRANSFER_TIMEOUT_MS)

@@ -36,19 +36,44 @@ export class ImportSource {
   async check(allowsIncomplete: boolean): Promise<number | undefined> {
     const size = await this.#sizeOfFile()
     if (size === undefined) return undefined
+    const { count, incompleteness } = await this.#scan(size)
+    if (incompleteness === undefined || allowsIncomplete) return count
+    throw this.#incomplete(incompleteness, ' (use --incomplete to import it anyway)')
+  }
+
+  /** Like `check` for --prune, which needs a complete file with at least one entry. `inspect` can reject an entry. */
+  async checkComplete(inspect: (entry: ImportedEntry) => unknown): Promise<void> {
+    const size = await this.#sizeOfFile()
+    if (size === undefined)
+      throw new InputError(
+        `--prune needs a regular file, because ${this.name} could end early and still look complete. Save the input in a file first`,
+      )
+    const { count, incompleteness } = await this.#scan(size, inspect)
+    if (count === 0) throw new InputError(`${this.name} has no entries, so --prune would delete the whole prefix`)
+    if (incompleteness !== undefined) throw this.#incomplete(incompleteness)
+  }
+
+  async #scan(
+    size: number,
+    inspect?: (entry: ImportedEntry) => unknown,
+  ): Promise<{ count: number; incompleteness: string | undefined }> {
     const progress = new ProgressLine(this.#io.stderr, { verb: 'checked', unit: 'bytes', total: size })
     let count = 0
     try {
       const { incompleteness } = await this.read((entries, bytes) => {
+        if (inspect !== undefined) for (const entry of entries) inspect(entry)
         count += entries.length
         progress.update(bytes)
       })
-      if (incompleteness === undefined || allowsIncomplete) return count
-      const message = `${this.name} ${incompleteness}, so entries are missing; nothing was written (use --incomplete to import it anyway)`
-      throw new CommandFailure('INCOMPLETE', EXIT.notApplied, message)
+      return { count, incompleteness }
     } finally {
       await progress.end()
     }
+  }
+
+  #incomplete(incompleteness: string, advice = ''): CommandFailure {
+    const message = `${this.name} ${incompleteness}, so entries are missing; nothing was written${advice}`
+    return new CommandFailure('INCOMPLETE', EXIT.notApplied, message)
   }
 
   /**

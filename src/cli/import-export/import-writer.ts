@@ -48,6 +48,7 @@ export class ImportWriter {
   readonly rejections: string[] = []
   readonly #client: Client
   readonly #rules: WriteRules
+  readonly #onWritten: ((name: KeyString) => void) | undefined
   #batch: Item[] = []
   #batchBytes = 0
   readonly #running = new Set<Promise<void>>()
@@ -59,9 +60,10 @@ export class ImportWriter {
   #gap: { readonly after: KeyString; readonly to: KeyString | undefined } | undefined
   #failure: unknown
 
-  constructor(client: Client, rules: WriteRules) {
+  constructor(client: Client, rules: WriteRules, onWritten?: (name: KeyString) => void) {
     this.#client = client
     this.#rules = rules
+    this.#onWritten = onWritten
   }
 
   /** Resolves when the writer can accept more entries. Throws the first write failure. */
@@ -188,15 +190,16 @@ export class ImportWriter {
         .txn()
         .then(...steps)
         .commit({ note, timeoutMs, signal })
-    this.written += items.length
+    this.#count(items)
   }
 
-  async #putIfAbsent({ key, entry, ttlMs }: Item): Promise<void> {
+  async #putIfAbsent(item: Item): Promise<void> {
+    const { key, entry, ttlMs } = item
     const { isDryRun, note, timeoutMs, signal } = this.#rules
     const { value, contentType } = entry
     try {
       if (!isDryRun) await this.#client.put(key, value, { contentType, ttlMs, ifAbsent: true, note, timeoutMs, signal })
-      this.written++
+      this.#count([item])
     } catch (error) {
       // Another client has created the key in the meantime.
       if (!(error instanceof ClientError) || error.code !== 'PRECONDITION_FAILED') throw error
@@ -204,33 +207,18 @@ export class ImportWriter {
     }
   }
 
-  /** Returns undefined if the entry is skipped. */
-  #itemOf(entry: ImportedEntry): Item | undefined {
-    const { prefix, leaseTtlMs } = this.#rules
-    let name = keyFromBytes(typeof entry.key === 'string' ? Buffer.from(entry.key) : entry.key)
-    if (prefix !== undefined) {
-      if (!name.startsWith(prefix.from)) return this.#skip('outside-prefix')
-      name = prefix.to + name.slice(prefix.from.length)
-    }
-    if (entry.damage !== undefined) return this.#reject(name, entry.damage)
-    const ttlMs = entry.ttlMs ?? (entry.hasLease ? leaseTtlMs : undefined)
-    if (entry.hasLease && ttlMs === undefined) return this.#skip('lease-without-time')
-    const key = keyOfString(name)
-    try {
-      const { value, contentType } = entry
-      // A lease that was about to expire is exported with a TTL of 0.
-      const lifetime = ttlMs === undefined ? undefined : Math.max(1, ttlMs)
-      const command = putCommand(key, value, { contentType, ttlMs: lifetime })
-      return { name, key, entry, ttlMs: lifetime, command, bytes: checkCommand(command) }
-    } catch (error) {
-      if (error instanceof ClientError) return this.#reject(name, error.message)
-      throw error
-    }
+  #count(items: readonly Item[]): void {
+    this.written += items.length
+    for (const { name } of items) this.#onWritten?.(name)
   }
 
-  #reject(name: KeyString, why: string): undefined {
-    if (this.rejections.length < REJECTIONS_SHOWN) this.rejections.push(`${shownKey(name)}: ${why}`)
-    return this.#skip('refused')
+  /** Returns undefined if the entry is skipped. */
+  #itemOf(entry: ImportedEntry): Item | undefined {
+    const item = importItemOf(entry, this.#rules)
+    if (!('reason' in item)) return item
+    if (item.reason === 'refused' && this.rejections.length < REJECTIONS_SHOWN)
+      this.rejections.push(`${shownKey(item.name)}: ${item.detail}`)
+    return this.#skip(item.reason)
   }
 
   #skip(why: ImportSkipReason): undefined {
@@ -238,11 +226,42 @@ export class ImportWriter {
   }
 }
 
+interface SkippedEntry {
+  readonly name: KeyString
+  readonly reason: ImportSkipReason
+  readonly detail: string
+}
+
+/** Returns the write for an entry, or the reason why it is skipped whatever the store contains. */
+export function importItemOf(entry: ImportedEntry, { prefix, leaseTtlMs }: WriteRules): Item | SkippedEntry {
+  let name = keyFromBytes(typeof entry.key === 'string' ? Buffer.from(entry.key) : entry.key)
+  if (prefix !== undefined) {
+    if (!name.startsWith(prefix.from))
+      return { name, reason: 'outside-prefix', detail: 'it is outside --prefix or --from-prefix' }
+    name = prefix.to + name.slice(prefix.from.length)
+  }
+  if (entry.damage !== undefined) return { name, reason: 'refused', detail: entry.damage }
+  const ttlMs = entry.ttlMs ?? (entry.hasLease ? leaseTtlMs : undefined)
+  if (entry.hasLease && ttlMs === undefined)
+    return { name, reason: 'lease-without-time', detail: 'its TTL is not in the file (use --lease-ttl)' }
+  const key = keyOfString(name)
+  try {
+    const { value, contentType } = entry
+    // A lease that was about to expire is exported with a TTL of 0.
+    const lifetime = ttlMs === undefined ? undefined : Math.max(1, ttlMs)
+    const command = putCommand(key, value, { contentType, ttlMs: lifetime })
+    return { name, key, entry, ttlMs: lifetime, command, bytes: checkCommand(command) }
+  } catch (error) {
+    if (error instanceof ClientError) return { name, reason: 'refused', detail: error.message }
+    throw error
+  }
+}
+
 const REJECTIONS_SHOWN = 10
 /** Keys in messages are truncated to this many characters. */
 const SHOWN_MAX = 100
 
-function shownKey(name: KeyString): string {
+export function shownKey(name: KeyString): string {
   const shown = displayBytes(keyToBytes(name))
   return shown.length > SHOWN_MAX ? `${shown.slice(0, SHOWN_MAX)}…` : shown
 }

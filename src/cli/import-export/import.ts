@@ -2,9 +2,11 @@
 // possible for a pipe. Identical keys are skipped, so rerunning the command resumes an interrupted import.
 import { ClientError } from '../../client/index.ts'
 import { boundString } from '../../client/entries/keys.ts'
+import type { KeyString } from '../../lib/bytes.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { TRANSFER_TIMEOUT_MS, type KeyOptions, type NoteCommandOptions } from '../shared/data-options.ts'
 import { InputError, type InputEnd } from './import-entry.ts'
+import { ImportPruner } from './import-prune.ts'
 import { ImportSource } from './import-source.ts'
 import { ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal, warn, writeJson } from '../shared/output.ts'
@@ -19,6 +21,7 @@ export interface ImportOptions extends KeyOptions, NoteCommandOptions {
   readonly toPrefix?: string
   readonly leaseTtl?: number
   readonly incomplete?: true
+  readonly prune?: string
   readonly dryRun?: true
 }
 
@@ -33,18 +36,24 @@ export const importFile = (io: DataIo, file: string, options: ImportOptions): Pr
       timeoutMs: options.timeout ?? TRANSFER_TIMEOUT_MS,
       signal,
     }
+    const pruned = prunedPrefixOf(options)
     const source = new ImportSource(io, file, signal)
     // A session allows each write to be retried until its outcome is known.
     const client = openClient(options, { endpoints, expected, sessions: true })
-    const writer = new ImportWriter(client, rules)
+    const pruner = pruned === undefined ? undefined : new ImportPruner(client, rules, pruned)
+    const writer = new ImportWriter(client, rules, (name) => pruner?.written.push(name))
     try {
-      const total = await source.check(options.incomplete === true)
-      const { incompleteness: lack, warning } = await copy(io, source, writer, total)
+      const total = await (pruner?.prepare(source) ?? source.check(options.incomplete === true))
+      const { incompleteness: lack, warning } = await copy(io, source, writer, total, pruner)
       if (warning !== undefined) await warn(io, options, warning)
-      return await report(io, writer, options, lack && `${source.name} ${lack}`)
+      if (pruner === undefined) return await report(io, writer, options, lack && `${source.name} ${lack}`)
+      await pruner.prune(io)
+      return await reportPruned(io, writer, pruner, options)
     } catch (error) {
       await writer.settled()
-      throw importFailure(error, writer.written, signal)
+      const revert = pruner?.revertCommand(options)
+      if (revert !== undefined) await warn(io, options, `the prefix is only partly updated. ${UNDO} ${revert}`)
+      throw importFailure(error, writer.written + (pruner?.deleted.length ?? 0), signal)
     } finally {
       await client.close()
     }
@@ -56,11 +65,13 @@ async function copy(
   source: ImportSource,
   writer: ImportWriter,
   total: number | undefined,
+  pruner: ImportPruner | undefined,
 ): Promise<InputEnd> {
   const progress = new ProgressLine(io.stderr, { verb: 'imported', unit: 'keys', total })
   let done = 0
   try {
-    const end = await source.read(async (entries) => {
+    const end = await source.read(async (all) => {
+      const entries = pruner?.select(all) ?? all
       await writer.write(entries)
       done += entries.length
       progress.update(done)
@@ -119,8 +130,7 @@ async function report(
   if (options.json === true) {
     await writeJson(io, { written, equal, leftOut: Object.fromEntries(leftOut) })
   } else {
-    const verb = options.dryRun === true ? 'would be written' : 'written'
-    const lines = [`${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} unchanged`]
+    const lines = [summaryOf(written, equal, options)]
     for (const [why, count] of leftOut) lines.push(`skipped: ${count} ${REASONS[why].text}`)
     await write(io.stdout, `${lines.join('\n')}\n`)
   }
@@ -129,6 +139,36 @@ async function report(
     throw new CommandFailure('INCOMPLETE', EXIT.notApplied, `${lack}, so entries are missing`)
   if (lack !== undefined) await write(io.stderr, `warning: ${lack}, so entries are missing\n`)
   return isComplete ? EXIT.ok : EXIT.notApplied
+}
+
+const summaryOf = (written: number, equal: number, { dryRun }: ImportOptions): string =>
+  `${written} ${written === 1 ? 'key' : 'keys'} ${dryRun === true ? 'would be written' : 'written'}, ${equal} unchanged`
+
+const UNDO = 'To undo the import, and also any later changes by others under the prefix, run:'
+
+async function reportPruned(
+  io: DataIo,
+  { written, equal }: ImportWriter,
+  pruner: ImportPruner,
+  options: ImportOptions,
+): Promise<number> {
+  const revert = pruner.revertCommand(options)
+  if (options.json === true) {
+    const undo = revert && { command: revert, warning: 'also undoes any later changes by others under the prefix' }
+    await writeJson(io, { written, equal, leftOut: {}, ...pruner.json(), revert: undo })
+  } else {
+    const deleted = `${pruner.deleted.length} ${options.dryRun === true ? 'would be deleted' : 'deleted'}`
+    const lines = [...pruner.lines(), `${summaryOf(written, equal, options)}, ${deleted}, ${pruner.kept.size} kept`]
+    if (revert !== undefined) lines.push(UNDO, `  ${revert}`)
+    await write(io.stdout, `${lines.join('\n')}\n`)
+  }
+  return [...pruner.kept.values()].includes('changed') ? EXIT.notApplied : EXIT.ok
+}
+
+function prunedPrefixOf({ prune, key64 }: ImportOptions): KeyString | undefined {
+  const prefix = prune === undefined ? undefined : boundString(argumentBytes(prune, key64, '--prune'))
+  if (prefix === undefined || prefix.endsWith('/')) return prefix
+  throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--prune needs a prefix that ends with /, such as config/')
 }
 
 /** Returns the key prefix in the input and its replacement in the store. */

@@ -1,0 +1,193 @@
+// Tests `quorate import --prune` against a real node: what it rejects, deletes, keeps and reports.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { array, assert, asyncProperty, constantFrom, tuple } from 'fast-check'
+import pino from 'pino'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest'
+import { Client, ClientError } from '../../src/client/index.ts'
+import { Txn } from '../../src/client/transactions/txn.ts'
+import { loadConfig } from '../../src/server/config/index.ts'
+import { startNode } from '../../src/server/start-node.ts'
+import { run } from './data-harness.ts'
+
+let directory
+let file
+let node
+let endpoint
+let client
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'quorate-prune-'))
+  file = join(directory, 'input')
+  const flags = {
+    name: 'n1',
+    'data-dir': join(directory, 'data'),
+    listen: '127.0.0.1:0',
+    'peer-listen': '127.0.0.1:0',
+    'initial-cluster': 'n1=127.0.0.1:7701',
+    'ballast-size': '0',
+  }
+  node = await startNode(loadConfig({ flags, env: {} }).config, pino({ level: 'silent' }))
+  endpoint = `http://127.0.0.1:${node.httpAddress.port}`
+  client = new Client({ endpoints: endpoint, timeoutMs: 30_000 })
+})
+afterAll(async () => {
+  await client.close()
+  await node.close()
+  rmSync(directory, { recursive: true })
+})
+beforeEach(() => client.deleteRange({ prefix: '' }))
+afterEach(() => vi.restoreAllMocks())
+
+async function quorate(...args) {
+  const { stdout, ...rest } = await run([...args, '--endpoints', endpoint], { stdin: '{"p/a":"1"}' })
+  return { stdout: stdout.toString(), ...rest }
+}
+
+function imported(text, ...args) {
+  writeFileSync(file, text)
+  return quorate('import', file, ...args)
+}
+const pruned = (text, ...args) => imported(text, '--prune', 'p/', ...args)
+
+/** Names have one character per byte. */
+const bytes = (name) => Buffer.from(name, 'latin1')
+const fill = (values) => Promise.all(Object.entries(values).map(([name, value]) => client.put(bytes(name), value)))
+async function content() {
+  const found = {}
+  for await (const entry of client.list()) found[Buffer.from(entry.key).toString('latin1')] = entry.text()
+  return found
+}
+
+/** Runs `act` just before the nth call of a method that the import uses. */
+function before(prototype, method, nth, act) {
+  const original = prototype[method]
+  let calls = 0
+  vi.spyOn(prototype, method).mockImplementation(function (...args) {
+    return Promise.resolve(++calls === nth && act()).then(() => original.apply(this, args))
+  })
+}
+
+const entriesOf = (minLength, ...names) => array(tuple(constantFrom(...names), constantFrom('1', '2')), { minLength })
+
+test('makes any prefix equal to any file, as the dry run predicts, and the printed command undoes it', async () => {
+  const inside = ['p/', 'p/a', 'p/a/b', 'p/b\n', 'p/\xff']
+  const property = asyncProperty(
+    entriesOf(0, ...inside, 'p', 'p0'),
+    entriesOf(1, ...inside),
+    async (stored, entries) => {
+      await client.deleteRange({ prefix: '' })
+      const initial = Object.fromEntries(stored)
+      await fill(initial)
+      const text = JSON.stringify(entries.map(([name, value]) => ({ key64: bytes(name).toString('base64url'), value })))
+      const preview = JSON.parse((await pruned(text, '--json', '--dry-run')).stdout)
+      expect(await content()).toEqual(initial)
+      const { revert, ...result } = JSON.parse((await pruned(text, '--json')).stdout)
+      expect(result).toEqual(preview)
+      const outside = stored.filter(([name]) => !name.startsWith('p/'))
+      expect(await content()).toEqual(Object.fromEntries([...outside, ...entries]))
+      expect((await pruned(text)).stdout).toMatch(/^0 keys written, \d unchanged, 0 deleted, 0 kept\n$/)
+      if (revert !== undefined) await run([...revert.command.split(' ').slice(1), '--yes'])
+      expect(await content()).toEqual(initial)
+    },
+  )
+  await assert(property, { numRuns: 12 })
+})
+
+test('lists every key, keeps those with a lease, and records the note', async () => {
+  await fill({ 'p/same': '1', 'p/old': '1' })
+  const { revision } = await client.put('p/login', '1', { ttlMs: 3_600_000 })
+  const args = ['{"a/same":1,"a/new":2}', '--from-prefix', 'a/', '--to-prefix', 'p/', '-m', 'commit 1']
+  const keys = 'write: p/new\ndelete: p/old\nkeep: p/login (it has a lease or a TTL)\n'
+  expect((await pruned(...args, '--dry-run')).stdout).toBe(
+    `${keys}1 key would be written, 1 unchanged, 1 would be deleted, 1 kept\n`,
+  )
+  expect(await pruned(...args)).toEqual({
+    stdout: `${keys}1 key written, 1 unchanged, 1 deleted, 1 kept
+To undo the import, and also any later changes by others under the prefix, run:
+  quorate revert --prefix p/ --to r${revision} --endpoints ${endpoint}\n`,
+    stderr: '',
+    exitCode: 0,
+  })
+  const notes = []
+  for await (const { note } of client.history({ prefix: 'p/' }, { since: revision })) notes.push(note)
+  expect(notes).toEqual(['commit 1', 'commit 1'])
+})
+
+test('deletes more keys than one transaction holds, under a binary prefix', async () => {
+  await fill(Object.fromEntries(Array.from({ length: 300 }, (_, nth) => [`\xff/${nth}`, '1'])))
+  const { stdout } = await imported('{"a":1}', '--key64', '--from-prefix', '', '--to-prefix', '_y8', '--prune', '_y8')
+  expect(stdout).toContain('quorate revert --prefix _y8 --key64 --to')
+  expect(await content()).toEqual({ '\xff/a': '1' })
+})
+
+const VALID = '{"p/a":"1"}'
+const EXPORTED = '{"key":"p/a","value":"1","modRevision":2}\n'
+
+test.each([
+  ['no final slash', () => imported(VALID, '--prune', 'p'), 2, 'ends with /'],
+  ['an empty prefix', () => imported(VALID, '--prune', ''), 2, 'ends with /'],
+  ['standard input', () => quorate('import', '-', '--prune', 'p/'), 2, 'needs a regular file'],
+  ['another special file', () => quorate('import', directory, '--prune', 'p/'), 2, 'needs a regular file'],
+  ['a missing file', () => quorate('import', `${file}s`, '--prune', 'p/'), 2, 'cannot be read'],
+  ['--incomplete', () => pruned(VALID, '--incomplete'), 2, 'cannot be used with'],
+  ['--if-absent', () => pruned(VALID, '--if-absent'), 2, 'cannot be used with'],
+  ['--from-etcd', () => quorate('import', '--from-etcd', endpoint, '--prune', 'p/'), 2, 'cannot be used with'],
+  ...['', '\n', '{}', '[]', '{"end":true,"count":0,"revision":1}', '{"header":{}}'].map((text) => [
+    `the empty file ${JSON.stringify(text)}`,
+    () => pruned(text),
+    2,
+    'has no entries',
+  ]),
+  ['an export without its trailer', () => pruned(EXPORTED), 1, 'entries are missing; nothing was written\n'],
+  ['a truncated array', () => pruned(`[${EXPORTED},`), 1, 'entries are missing'],
+  ['two objects', () => pruned(`${VALID}\n{"p/b":1}`), 2, 'invalid JSON'],
+  ['a key outside the prefix', () => pruned('{"p/a":1,"p":1}'), 2, 'p is outside --prune p/'],
+  ['a filtered key', () => pruned('{"p/a":1,"p/b":1}', '--prefix', 'p/a'), 2, 'p/b would be skipped'],
+  ['a long key', () => pruned(`{"p/a":1,"p/${'k'.repeat(5_000)}":1}`), 2, 'the limit is 4096'],
+  ['a lease without a TTL', () => pruned('{"key":"p/a","value":"","lease":"1"}'), 2, '--lease-ttl'],
+])('rejects %s before it writes', async (_, command, exitCode, message) => {
+  await fill({ 'p/old': '1' })
+  expect(await command()).toEqual({ exitCode, stdout: '', stderr: expect.stringContaining(message) })
+  expect(await content()).toEqual({ 'p/old': '1' })
+})
+
+test('keeps and reports keys that others write during the import', async () => {
+  await fill({ 'p/early': '1', 'p/late': '1', 'p/gone': '1', 'p/old': '1' })
+  before(Txn.prototype, 'commit', 1, async () => {
+    await fill({ 'p/early': '2', 'p/created': '2' })
+  })
+  const list = Reflect.get(Client.prototype, 'list')
+  vi.spyOn(Client.prototype, 'list').mockImplementationOnce(async function* (...args) {
+    yield* list.apply(this, args)
+    await Promise.all([client.put('p/late', '2'), client.delete('p/gone')])
+  })
+  const { stdout, exitCode } = await pruned(VALID, '--json')
+  expect(exitCode).toBe(1)
+  expect(JSON.parse(stdout)).toMatchObject({
+    deletedKeys: [{ key: 'p/old' }],
+    keptKeys: ['p/created', 'p/early', 'p/late'].map((key) => ({ key, reason: 'changed' })),
+  })
+  expect(await content()).toEqual({ 'p/a': '1', 'p/created': '2', 'p/early': '2', 'p/late': '2' })
+})
+
+test('deletes nothing if a write fails, and says how to undo the other writes', async () => {
+  await fill({ 'p/old': '1' })
+  before(Txn.prototype, 'commit', 2, () => {
+    throw new ClientError('NO_SPACE', 'the disk is full', { outcome: 'not-applied', retryable: false })
+  })
+  const entries = Array.from({ length: 200 }, (_, nth) => ({ key: `p/${nth}`, value: '1' }))
+  const { stderr, exitCode } = await pruned(JSON.stringify(entries))
+  expect([exitCode, stderr]).toEqual([6, expect.stringMatching(/quorate revert --prefix p\/[^]*the disk is full/)])
+  expect(await content()).toHaveProperty('p/old')
+})
+
+test.each([VALID, '{"p/a":1,"p/c":1}'])('deletes nothing if the file changes to %s after its check', async (text) => {
+  await fill({ 'p/old': '1' })
+  before(Client.prototype, 'page', 1, () => writeFileSync(file, text))
+  expect(await pruned('{"p/a":1,"p/b":1}')).toMatchObject({
+    exitCode: 2,
+    stderr: expect.stringContaining('changed during the import'),
+  })
+  expect(await content()).toHaveProperty('p/old')
+})
