@@ -9,6 +9,7 @@ COPY package.json package-lock.json .npmrc ./
 COPY scripts/build scripts/build
 RUN npm ci --no-audit --no-fund --loglevel=error
 COPY tsconfig.json tsconfig.build.json ./
+COPY docs/operations/moving-data.md docs/operations/
 COPY src src
 RUN node scripts/build/prepare.mjs --force && npm prune --omit=dev --omit=peer --no-audit --no-fund --loglevel=error \
  && rm -f dist/.tsbuildinfo dist/.built && find dist -name '*.map' -not -path 'dist/cli/*' -delete

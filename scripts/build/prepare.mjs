@@ -19,6 +19,7 @@ const BUILD_INPUTS = [
   'scripts/build/ui.mjs',
   'scripts/build/program.mjs',
   'scripts/build/licences.mjs',
+  'docs/operations/moving-data.md',
   'package.json',
   'tsconfig.build.json',
   'tsconfig.json',

@@ -1,6 +1,6 @@
 // Bundles the web UI and its libraries into dist/ui. The value editor is a separate file, because it is large and is
 // loaded on demand.
-import { copyFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { build } from 'esbuild'
 import { licencesOf } from './licences.mjs'
 
@@ -19,4 +19,9 @@ const { metafile } = await build({
 })
 copyFileSync('src/ui/index.html', 'dist/ui/index.html')
 copyFileSync('src/ui/icon.svg', 'dist/ui/icon.svg')
+// The UI links to this section of the manual. A node serves it, because the UI may have no access to other hosts.
+const [procedure] = /^## Rename, copy or delete a large folder$[^]*?(?=^## )/m.exec(
+  readFileSync('docs/operations/moving-data.md', 'utf8'),
+)
+writeFileSync('dist/ui/moving-data.txt', `From docs/operations/moving-data.md\n\n${procedure}`)
 writeFileSync('dist/ui/licences.txt', licencesOf(Object.keys(metafile.inputs)))

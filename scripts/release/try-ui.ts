@@ -9,7 +9,9 @@ import { ACCOUNTS } from './try-ui/accounts.ts'
 import { fill, load } from './try-ui/content.ts'
 import { EDITING } from './try-ui/editing.ts'
 import { FINDING } from './try-ui/finding.ts'
+import { FOLDERS } from './try-ui/folders.ts'
 import { OUTAGES } from './try-ui/outages.ts'
+import { SAFE_EDITS } from './try-ui/safe-edits.ts'
 import { launchBrowser, UiSession, watchFor, type Steps } from './try-ui/session.ts'
 import { tryStores } from './try-ui/stores.ts'
 
@@ -62,7 +64,7 @@ try {
   await fill(client, Number(keys))
   const end = load(client)
   try {
-    await take({ ...FINDING, ...EDITING, ...OUTAGES }, session, faults)
+    await take({ ...FINDING, ...EDITING, ...SAFE_EDITS, ...FOLDERS, ...OUTAGES }, session, faults)
   } finally {
     await end()
   }

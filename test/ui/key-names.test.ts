@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { hashOf, parseRoute } from '../../src/ui/model/route.ts'
 import { ageOf } from '../../src/ui/model/clock-reading.ts'
 import {
+  editableName,
   folderOf,
   fromBase64url,
   fromBytes,
@@ -97,4 +98,18 @@ describe('a URL fragment', () => {
     for (const hash of ['', '#', '#/nonsense/'])
       expect(parseRoute(hash)).toEqual({ view: 'keys', prefix: '', key: undefined })
   })
+})
+
+it('a name in an input keeps every byte that is not edited', () => {
+  const tricky = fc
+    .array(fc.constantFrom('\\x41', '\\', '\n', '\xff', keyOfText('é'), '/'))
+    .map((parts) => parts.join(''))
+  fc.assert(
+    fc.property(fc.oneof(anyKey, tricky), (key) => {
+      const { text, parse } = editableName(key)
+      // An input drops line breaks.
+      expect(text).not.toMatch(/[\r\n]/)
+      expect(parse(`${text}-ü`)).toBe(key + keyOfText('-ü'))
+    }),
+  )
 })

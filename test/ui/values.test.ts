@@ -128,6 +128,23 @@ describe('bytes', () => {
 })
 
 describe('JSON formatting', () => {
+  it('lays out lines like JSON.stringify, whatever the strings contain', () => {
+    const { json } = fc.letrec((tie) => ({
+      text: fc.constantFrom('', '}', 'a]', '{', '[', ',', ':', '"', '\n'),
+      json: fc.oneof(
+        { maxDepth: 3 },
+        tie('text'),
+        fc.array(tie('json'), { maxLength: 3 }),
+        fc.dictionary(tie('text'), tie('json'), { maxKeys: 3 }),
+      ),
+    }))
+    fc.assert(
+      fc.property(json, (value) => {
+        expect(format(JSON.stringify(value))).toBe(JSON.stringify(value, undefined, 2))
+      }),
+    )
+  })
+
   it('preserves every token and line ending, including the final one', () => {
     expect(prettyPrint('{"n":1.0}\r\n')).toBe('{\r\n  "n": 1.0\r\n}\r\n')
     expect(compact('{\n  "n": 1.0,\n  "a b": [ ]\n}\n')).toBe('{"n":1.0,"a b":[]}\n')

@@ -1,6 +1,7 @@
 // Steps for an account that may read only some keys. They enforce permissions, so they must run last.
 import assert from 'node:assert/strict'
 import { Client, type Grant } from '../../../src/client/index.ts'
+import { chooseFolderAction } from './folders.ts'
 import type { Steps } from './session.ts'
 
 const SHOP: Grant = { prefix: 'apps/shop/', allow: ['read'] }
@@ -19,6 +20,14 @@ export const ACCOUNTS: Steps = {
     await session.button('Log in').click()
     await page.waitForURL(/#\/keys\/apps\/shop\/$/)
     await session.sees('EUR')
+    await chooseFolderAction(session, 'apps/shop/', 'Delete')
+    await session.button('Delete 1 key').click()
+    await page
+      .getByRole('dialog')
+      .getByText(/permission/)
+      .waitFor()
+    await page.keyboard.press('Escape')
+    assert.equal((await admin.get('apps/shop/currency'))?.text(), 'EUR')
     await session.open('#/locks/')
     await session.sees('you see only the names that you may lock')
     assert.equal(await page.getByText('None.').count(), 0)

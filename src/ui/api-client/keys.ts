@@ -1,25 +1,28 @@
 // API calls for single keys: reading current and earlier values with their metadata, saving and deleting.
 import { encodeKey, toBase64url, type UiKey } from '../model/key-names.ts'
 import type { Attribution } from '../model/history.ts'
+import type { KeyLifetime } from '../model/lifetime.ts'
+import { now } from '../components/clock.ts'
 import { Observable } from '../components/store.ts'
 import { read } from './health.ts'
 import { changeMetadata } from './change-metadata.ts'
-import { isNodeStatus, RequestError, write } from './request.ts'
+import { isNodeStatus, request, RequestError, write } from './request.ts'
 
 /** Incremented when the UI creates or deletes a key, so that lists reload. */
 export const listVersion = new Observable(0)
 
-/** A key at one revision. */
-export interface LoadedKey {
-  readonly key: UiKey
-  readonly value: Uint8Array<ArrayBuffer>
+export interface StoredMetadata extends KeyLifetime {
   readonly revision: number
   readonly version: number
   /** The stored content type, or an empty string if there is none. */
   readonly contentType: string
-  readonly lease: string | undefined
-  readonly ttlMs: number | undefined
   readonly origin: Omit<Attribution, 'note'>
+}
+
+/** A key at one revision. */
+export interface LoadedKey extends StoredMetadata {
+  readonly key: UiKey
+  readonly value: Uint8Array<ArrayBuffer>
 }
 
 const pathOf = (key: UiKey): string => `/v1/kv64/${toBase64url(key)}`
@@ -43,7 +46,7 @@ export async function readKey(
 /** A compressing proxy may rewrite the tag `"17"` to `W/"17"` or `"17-gzip"`. */
 const revisionOf = (headers: Headers): number => Number(/"(\d+)/.exec(headers.get('ETag') ?? '')?.[1] ?? 0)
 
-function metadataOf(headers: Headers): Omit<LoadedKey, 'key' | 'value'> {
+function metadataOf(headers: Headers): StoredMetadata {
   const type = headers.get('Content-Type') ?? DEFAULT_TYPE
   const ttl = headers.get('Quorate-Ttl-Ms')
   const modifiedAt = headers.get('Quorate-Modified-At')
@@ -53,6 +56,7 @@ function metadataOf(headers: Headers): Omit<LoadedKey, 'key' | 'value'> {
     contentType: type === DEFAULT_TYPE ? '' : type,
     lease: headers.get('Quorate-Lease') ?? undefined,
     ttlMs: ttl === null ? undefined : Number(ttl),
+    readAt: now(),
     origin: {
       atMs: modifiedAt === null ? undefined : Date.parse(modifiedAt),
       by: decodeURIComponent(headers.get('Quorate-Modified-By') ?? ''),
@@ -61,37 +65,46 @@ function metadataOf(headers: Headers): Omit<LoadedKey, 'key' | 'value'> {
 }
 
 /** Reads a key's metadata without its value. The revision is 0 if the key does not exist. */
-export async function readMetadata(key: UiKey, signal?: AbortSignal): Promise<Pick<LoadedKey, 'revision' | 'ttlMs'>> {
+export async function readMetadata(key: UiKey, signal?: AbortSignal): Promise<StoredMetadata> {
   try {
     return metadataOf((await read(pathOf(key), { method: 'HEAD', signal })).headers)
   } catch (error) {
-    if (isNodeStatus(error, 404)) return { revision: 0, ttlMs: undefined }
+    if (isNodeStatus(error, 404)) return metadataOf(new Headers())
     throw error
   }
 }
+
+/** Resolves with undefined if the node gives no result. A lease of another account counts as missing. */
+export const leaseExists = (lease: string): Promise<boolean | undefined> =>
+  request(`/v1/leases/${lease}`, { method: 'HEAD' }).then(
+    () => true,
+    (error: unknown) => (isNodeStatus(error, 404) ? false : undefined),
+  )
 
 export interface KeyUpdate {
   readonly value: Uint8Array<ArrayBuffer>
   readonly contentType: string
   /** The revision that the key must have, or 0 if the key must not exist. */
   readonly replaces: number
-  /** The lease for a new key. An existing key keeps its lease. */
+  /** The lease or the TTL of a new key. An existing key keeps its lease. */
   readonly lease?: string | undefined
+  readonly ttlMs?: number | undefined
   /** The reason for the change, which is recorded in the history. */
   readonly note?: string
 }
 
-type OnWait = (error: RequestError) => void
+export type OnWait = (error: RequestError) => void
 
 /** Resolves with the new revision. Rejects with PRECONDITION_FAILED if another client has changed the key. */
 export async function saveKey(
   key: UiKey,
-  { value, contentType, replaces, lease, note = '' }: KeyUpdate,
+  { value, contentType, replaces, lease, ttlMs, note = '' }: KeyUpdate,
   onWait: OnWait,
 ): Promise<number> {
   const condition: Record<string, string> = replaces === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${replaces}"` }
   const kept = replaces === 0 ? lease : 'keep'
   const query = new URLSearchParams({ ...changeMetadata(note), ...(kept === undefined ? {} : { lease: kept }) })
+  if (ttlMs !== undefined) query.set('ttl', `${ttlMs}ms`)
   const headers = { ...condition, 'Content-Type': contentType === '' ? DEFAULT_TYPE : contentType }
   const response = await write(`${pathOf(key)}?${query}`, { method: 'PUT', headers, body: value }, onWait)
   if (replaces === 0) listVersion.set(listVersion.value + 1)

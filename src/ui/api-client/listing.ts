@@ -86,16 +86,18 @@ async function readableParts(error: unknown, prefix: UiKey, signal: AbortSignal)
   return scopes
 }
 
+export const rangeQueryOf = ({ name, isKey }: KeyScope): string =>
+  isKey ? `from64=${toBase64url(name)}&to64=${toBase64url(`${name}\0`)}` : `prefix64=${toBase64url(name)}`
+
 async function readPage(
-  { name, isKey }: KeyScope,
+  scope: KeyScope,
   signal: AbortSignal,
   { cursor, words, limit = 1_000 }: PageOptions = {},
 ): Promise<KeyListPage> {
   const next = cursor === undefined ? '' : `&cursor=${encodeURIComponent(cursor)}`
-  const range = isKey ? `from64=${toBase64url(name)}&to64=${toBase64url(`${name}\0`)}` : `prefix64=${toBase64url(name)}`
-  const grouping = isKey ? '' : '&separator=/'
+  const grouping = scope.isKey ? '' : '&separator=/'
   const which = words === undefined ? grouping : `&contains=${encodeURIComponent(words)}`
-  const path = `/v1/kv?${range}${which}&valueBytes=${LINE_BYTES}&limit=${limit}${next}`
+  const path = `/v1/kv?${rangeQueryOf(scope)}${which}&valueBytes=${LINE_BYTES}&limit=${limit}${next}`
   // The cursor pins the revision of the first page, so later pages can use stale reads and need no leader.
   const page = await (cursor === undefined
     ? readJson<PageDocument>(path, { signal })

@@ -6,7 +6,7 @@ import { yaml } from '@codemirror/lang-yaml'
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from '@codemirror/language'
 import { unifiedMergeView } from '@codemirror/merge'
 import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/search'
-import { EditorState, type Extension, type Text } from '@codemirror/state'
+import { EditorState, Text, type Extension } from '@codemirror/state'
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view'
 import { tags } from '@lezer/highlight'
 import { StyleModule } from 'style-mod'
@@ -15,8 +15,6 @@ import type { ValueLanguage } from '../model/language.ts'
 
 export interface EditorOptions {
   readonly text: string
-  /** The stored text, if it differs from `text`. */
-  readonly saved?: string | undefined
   readonly label: string
   readonly language?: ValueLanguage
   readonly isReadOnly?: boolean
@@ -87,43 +85,34 @@ const editorTheme = EditorView.theme({
   '.cm-collapsedLines': { background: 'var(--raised) !important', color: 'var(--muted) !important' },
 })
 
-/** An editor that preserves the text exactly, including its line endings, apart from the user's edits. */
+const linesOf = (text: string): Text => Text.of(text.split(lineSeparatorOf(text)))
+
+/**
+ * An editor that preserves the text exactly, apart from the user's edits. Its document holds lines, which are joined
+ * with the separator of the initial text. A new line therefore gets that separator, however it was inserted.
+ */
 export class CodeEditor {
   readonly #view: EditorView
-  #saved: Text
+  readonly #separator: string
 
   constructor(parent: HTMLElement, options: EditorOptions) {
-    const extensions = extensionsFor(options)
-    // A temporary state that splits text with this editor's line separator.
-    const state = EditorState.create({ extensions: extensions[0]! })
-    const doc = state.toText(options.text)
-    this.#saved = options.saved === undefined ? doc : state.toText(options.saved)
-    this.#view = new EditorView({ state: EditorState.create({ doc, extensions }), parent })
+    this.#separator = lineSeparatorOf(options.text)
+    const state = EditorState.create({ doc: linesOf(options.text), extensions: extensionsFor(options) })
+    this.#view = new EditorView({ state, parent })
   }
 
   get text(): string {
-    return this.#view.state.sliceDoc()
-  }
-
-  get isChanged(): boolean {
-    return !this.#view.state.doc.eq(this.#saved)
-  }
-
-  /** Records that the current text has been saved. */
-  markSaved(): void {
-    this.#saved = this.#view.state.doc
+    return this.#view.state.doc.sliceString(0, undefined, this.#separator)
   }
 
   /** Replaces the text as an undoable edit. */
   replace(text: string): void {
-    const { state } = this.#view
-    this.#view.dispatch({ changes: { from: 0, to: state.doc.length, insert: state.toText(text) } })
+    this.#view.dispatch({ changes: { from: 0, to: this.#view.state.doc.length, insert: linesOf(text) } })
   }
 
   /** Moves the cursor to offset `at`, in UTF-16 code units of `text`. */
   select(at: number): void {
-    const { state } = this.#view
-    const position = state.toText(this.text.slice(0, at)).length
+    const position = Text.of(this.text.slice(0, at).split(this.#separator)).length
     this.#view.dispatch({ selection: { anchor: position }, scrollIntoView: true })
     this.#view.focus()
   }
@@ -162,7 +151,13 @@ function extensionsFor(options: EditorOptions): Extension[] {
     onChange,
   } = options
   return [
-    EditorState.lineSeparator.of(lineSeparatorOf(text)),
+    // CodeMirror turns every inserted CR into a line break. With mixed line endings, that would alter moved lines.
+    ...(text.includes('\r') && lineSeparatorOf(text) === '\n'
+      ? [
+          EditorState.lineSeparator.of('\n'),
+          EditorView.clipboardInputFilter.of((pasted) => pasted.replaceAll(/\r\n?/g, '\n')),
+        ]
+      : []),
     EditorState.readOnly.of(isReadOnly),
     EditorView.lineWrapping,
     EditorView.contentAttributes.of({ 'aria-label': label }),
@@ -183,7 +178,7 @@ function extensionsFor(options: EditorOptions): Extension[] {
       ? []
       : [
           unifiedMergeView({
-            original,
+            original: linesOf(original),
             mergeControls: canRevert ? revertButton : false,
             collapseUnchanged: { margin: 3, minSize: 8 },
           }),

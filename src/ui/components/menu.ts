@@ -32,7 +32,8 @@ export function Menu<T extends Item>({ label, items, onChoose }: Props<T>) {
     event.preventDefault()
   }
   const onFocusOut = ({ relatedTarget }: FocusEvent): void => {
-    if (!box.current!.contains(relatedTarget as Node | null)) box.current!.open = false
+    // The event also fires when the menu is removed while it has the focus.
+    if (box.current?.contains(relatedTarget as Node | null) === false) box.current.open = false
   }
   return html`
     <details class="menu" ref=${box} onKeyDown=${onKeyDown} onFocusOut=${onFocusOut}>

@@ -49,6 +49,7 @@ export interface TimelineChange extends Attribution {
   readonly isDeletion: boolean
   readonly revision: number
   readonly bytes: number
+  readonly lease: string | undefined
   /** A preview of the value, or a status such as "deleted". */
   readonly line: string
 }
@@ -58,7 +59,7 @@ export function changeOf(document: ChangeJson): TimelineChange {
   const isDeletion = type === 'delete'
   const value = document.erased === true ? 'purged' : previewOf(document)
   const line = isDeletion ? (lease === undefined ? 'deleted' : 'deleted with its lease') : value
-  return { key: keyOfDocument(key, key64), isDeletion, revision, bytes, line, ...attributionOf(document) }
+  return { key: keyOfDocument(key, key64), isDeletion, revision, bytes, lease, line, ...attributionOf(document) }
 }
 
 /** One row of a timeline: all changes in one revision. */

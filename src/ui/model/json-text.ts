@@ -87,7 +87,7 @@ export function format(text: string): string {
   let result = ''
   let indent = ''
   tokens.forEach(({ text: token }, at) => {
-    const isEmpty = /[}\]]/.test(tokens[at + 1]?.text ?? '')
+    const isEmpty = /^[}\]]$/.test(tokens[at + 1]?.text ?? '')
     if (token === '{' || token === '[') {
       indent += '  '
       result += isEmpty ? token : `${token}\n${indent}`

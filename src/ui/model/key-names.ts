@@ -48,6 +48,18 @@ export function labelOf(key: UiKey): string {
   return key.replaceAll(/[^\x20-\x7e]/g, escape)
 }
 
+/**
+ * Returns the text for editing a name in an input, and the function that reads it back. If an input cannot hold the
+ * name as it is, bytes are written as `\xff`, so that those which the user does not edit are preserved.
+ */
+export function editableName(key: UiKey): { readonly text: string; readonly parse: (text: string) => UiKey } {
+  const text = textOfKey(key)
+  if (text !== undefined && !/\p{Cc}/u.test(text)) return { text, parse: keyOfText }
+  const parse = (typed: string): UiKey =>
+    keyOfText(typed).replaceAll(/\\x([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
+  return { text: key.replaceAll(/[^\x20-\x7e]|\\/g, escape), parse }
+}
+
 /** Returns the folder that a prefix is in: everything up to and including its last slash. */
 export const folderOf = (prefix: UiKey): UiKey => prefix.slice(0, prefix.lastIndexOf('/') + 1)
 

@@ -2,11 +2,13 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
 import { Dialog } from '../components/dialog.ts'
+import { keyToFocus } from '../components/editor.ts'
 import { html } from '../components/html.ts'
 import { Icon } from '../components/icons.ts'
 import { route } from '../components/router.ts'
 import { COMMAND_KEY } from '../components/platform.ts'
 import type { UiKey } from '../model/key-names.ts'
+import { parseRoute } from '../model/route.ts'
 import { findTargets, FOUND_MAX, keyTarget, type JumpTarget, type JumpTargets } from '../api-client/search.ts'
 
 /** Recently opened keys, most recent first. */
@@ -82,8 +84,13 @@ export function Jump({ onClose }: { onClose: () => void }) {
     onClose()
     location.hash = target.address
   }
+  /** Only Enter focuses the editor. After a tap, that would open the on-screen keyboard. */
+  const enter = (target: JumpTarget | undefined): void => {
+    open(target)
+    keyToFocus.set(target && parseRoute(target.address).key)
+  }
   useEffect(() => {
-    if (isEager && isCurrent) open(found[0])
+    if (isEager && isCurrent) enter(found[0])
   }, [isEager, isCurrent, found])
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key]
@@ -91,7 +98,7 @@ export function Jump({ onClose }: { onClose: () => void }) {
     event.preventDefault()
     // By default, Escape would only clear the search input.
     if (event.key === 'Escape') onClose()
-    else if (step === undefined && isCurrent && found.length > 0) open(found[at])
+    else if (step === undefined && isCurrent && found.length > 0) enter(found[at])
     else if (step === undefined) setEager(true)
     else choose(found[(at + step + found.length) % found.length]?.address)
   }

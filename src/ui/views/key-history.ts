@@ -12,6 +12,7 @@ import { labelOf, type UiKey } from '../model/key-names.ts'
 import type { TimelineChange } from '../model/history.ts'
 import { shortSize } from '../model/format.ts'
 import { readKey, saveKey, type LoadedKey } from '../api-client/keys.ts'
+import { recreateKey } from './recreate-key.ts'
 import { TimelineRow, RevertForm, UpgradeNotice, useHistory } from './timeline.ts'
 
 interface Props {
@@ -30,6 +31,7 @@ export function KeyHistory({ name, entry, onReverted }: Props) {
     changes.find((change) => change.revision === revision) ??
     changes.find((change) => !change.isDeletion && change.revision !== now) ??
     changes[0]
+  const lastLease = changes.find(({ isDeletion }) => !isDeletion)?.lease
   return html`
     <${UpgradeNotice} />
     <div class="history">
@@ -60,7 +62,13 @@ export function KeyHistory({ name, entry, onReverted }: Props) {
       ${
         chosen === undefined
           ? html`<p class="empty">${isLoading ? '' : 'There is no earlier value to compare with.'}</p>`
-          : html`<${Comparison} name=${name} entry=${entry} revision=${chosen.revision} onReverted=${onReverted} />`
+          : html`<${Comparison}
+              name=${name}
+              entry=${entry}
+              revision=${chosen.revision}
+              lastLease=${lastLease}
+              onReverted=${onReverted}
+            />`
       }
     </div>
   `
@@ -69,6 +77,8 @@ export function KeyHistory({ name, entry, onReverted }: Props) {
 interface ComparisonProps extends Props {
   /** The revision to compare with. */
   readonly revision: number
+  /** The lease that the key had with its latest value. */
+  readonly lastLease: string | undefined
 }
 
 /** Loads a key at revision `at`. Returns undefined while loading. */
@@ -86,7 +96,7 @@ export function useValueAt(name: UiKey, at: number): { earlier: LoadedKey | unde
   return read?.at === at ? read : undefined
 }
 
-function Comparison({ name, entry, revision, onReverted }: ComparisonProps) {
+function Comparison({ name, entry, revision, lastLease, onReverted }: ComparisonProps) {
   const read = useValueAt(name, revision)
   if (read === undefined) return html`<p class="empty">Loading …</p>`
   const { earlier, failure } = read
@@ -98,7 +108,11 @@ function Comparison({ name, entry, revision, onReverted }: ComparisonProps) {
     const text = `The key ${labelOf(name)} gets the selected value, which it had at revision ${earlier.revision}.`
     if (!(await confirmAction({ title: `${action}?`, text, action }))) return
     try {
-      await saveKey(name, { value, contentType, replaces: entry?.revision ?? 0, note }, () => {})
+      const content = { value, contentType, note }
+      const saved = await (entry === undefined
+        ? recreateKey(name, content, { ...earlier, lease: lastLease ?? earlier.lease })
+        : saveKey(name, { ...content, replaces: entry.revision }, () => {}))
+      if (saved === undefined) return
       notify(`Reverted to the value of r${earlier.revision}`)
       onReverted()
     } catch (error) {

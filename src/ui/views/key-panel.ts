@@ -1,14 +1,16 @@
 // The panel for an open or new key: its value, metadata and actions.
-import { useEffect, useRef, useState } from 'preact/hooks'
-import { focusEditor } from '../components/editor.ts'
+import { useEffect, useState } from 'preact/hooks'
+import { focusEditor, keyToFocus } from '../components/editor.ts'
 import { html } from '../components/html.ts'
 import { Icon, IconButton } from '../components/icons.ts'
 import { focusList } from '../components/list.ts'
+import { NameInput } from '../components/name-input.ts'
 import { notify } from '../components/notifications.ts'
 import { usePolling, useObservable } from '../components/store.ts'
-import { keyOfText, labelOf, textOfKey, type UiKey } from '../model/key-names.ts'
+import { labelOf, type UiKey } from '../model/key-names.ts'
 import { count } from '../model/format.ts'
 import { download } from '../api-client/keys.ts'
+import { BulkMenu } from './bulk-dialog.ts'
 import { KeyMetadata } from './key-metadata.ts'
 import { KeyHistory } from './key-history.ts'
 import { KeySession, type EditorContent } from './key-session.ts'
@@ -44,12 +46,18 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isHistory, onHisto
   const [session] = useState(() => new KeySession(name))
   const [newName, setNewName] = useState(firstName)
   const [note, setNote] = useState('')
-  const { shown, isEdited, isNewer, ttlMs, waiting, failure } = useObservable(session.state)
+  const { shown, isEdited, ttlMs, waiting, failure } = useObservable(session.state)
   usePolling((signal) => session.follow(signal), 2_000, [session])
   useEffect(() => {
     session.open()
     return () => session.close()
   }, [session])
+  const isWanted = useObservable(keyToFocus) === name && name !== undefined && shown !== undefined && !isHistory
+  useEffect(() => {
+    if (!isWanted) return
+    keyToFocus.set(undefined)
+    focusEditor()
+  }, [isWanted])
   if (shown === undefined) return html`<div class="empty">${failure || 'Loading …'}</div>`
 
   const key = name ?? newName
@@ -60,6 +68,7 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isHistory, onHisto
     if (name === undefined) onSaved(key)
   }
   const onKeyDown = (event: KeyboardEvent): void => {
+    if ((event.target as Element).closest('dialog') !== null) return
     if (isSaveKey(event)) void save()
     else if (event.key !== 'Escape' || event.defaultPrevented) return
     else if (!focusList()) onClose()
@@ -69,7 +78,7 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isHistory, onHisto
     <div class="panel" onKeyDown=${onKeyDown}>
       <header class="title">
         <${IconButton} icon="back" label="Back to the list" onClick=${onClose} />
-        ${name === undefined ? html`<${NameInput} name=${newName} onName=${setNewName} />` : html`<h1 title=${labelOf(name)}>${labelOf(name)}</h1>`}
+        ${name === undefined ? html`<${NameInput} label="Name of the new key" initial=${firstName} onName=${setNewName} onKeyDown=${onNameKeyDown} />` : html`<h1 title=${labelOf(name)}>${labelOf(name)}</h1>`}
         <${Actions}
           session=${session}
           shown=${shown}
@@ -81,7 +90,7 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isHistory, onHisto
         <button class="primary" type="button" aria-disabled=${!session.canSave} onClick=${save}>Save</button>
       </header>
       <${KeyMetadata} entry=${shown.entry} ttlMs=${ttlMs} isNew=${name === undefined} waiting=${waiting} />
-      <${Warnings} session=${session} shown=${shown} isNewer=${isNewer} />
+      <${Warnings} session=${session} shown=${shown} />
       ${
         isHistory &&
         name !== undefined &&
@@ -107,7 +116,7 @@ const Value = ({ session, shown }: { session: KeySession; shown: EditorContent }
     name=${session.name ?? ''}
     value=${valueOf(shown)}
     contentType=${shown.entry?.contentType ?? ''}
-    saved=${shown.draft === undefined ? undefined : (shown.entry?.value ?? EMPTY)}
+    isJson=${shown.isJson}
     theirs=${shown.isConflict === true ? shown.entry?.value : undefined}
     onEdited=${(isEdited: boolean) => session.edited(isEdited)}
     onHandle=${(handle: ValueHandle) => (session.handle = handle)}
@@ -115,37 +124,20 @@ const Value = ({ session, shown }: { session: KeySession; shown: EditorContent }
   />
 `
 
-function NameInput({ name, onName }: { name: UiKey; onName: (name: UiKey) => void }) {
-  const input = useRef<HTMLInputElement>(null)
-  useEffect(() => input.current?.focus(), [])
-  return html`
-    <input
-      ref=${input}
-      class="path"
-      type="text"
-      aria-label="Name of the new key"
-      placeholder="Name of the new key"
-      autocapitalize="off"
-      autocomplete="off"
-      spellcheck=${false}
-      value=${textOfKey(name)}
-      onInput=${(event: InputEvent) => onName(keyOfText((event.target as HTMLInputElement).value))}
-      onKeyDown=${(event: KeyboardEvent) => {
-        if (event.key !== 'Enter' || event.isComposing) return
-        focusEditor()
-        // Prevent the newly focused editor from receiving the newline.
-        event.preventDefault()
-      }}
-    />
-  `
+function onNameKeyDown(event: KeyboardEvent): void {
+  if (event.key !== 'Enter' || event.isComposing) return
+  focusEditor()
+  // Prevent the newly focused editor from receiving the newline.
+  event.preventDefault()
 }
 
 /** Warns about concurrent changes and unsaved drafts. */
-function Warnings({ session, shown, isNewer }: { session: KeySession; shown: EditorContent; isNewer: boolean }) {
+function Warnings({ session, shown }: { session: KeySession; shown: EditorContent }) {
+  const { isNewer, disappearance } = useObservable(session.state)
   const { entry, draft, isConflict } = shown
   if (isNewer)
     return html`<p class="strip warning" role="alert">
-      <span>Another client has changed this key.</span>
+      <span>${disappearance || 'Another client has changed this key'}.</span>
       <button type="button" onClick=${() => void session.compare()}>Compare</button>
     </p>`
   if (draft === undefined) return null
@@ -153,7 +145,7 @@ function Warnings({ session, shown, isNewer }: { session: KeySession; shown: Edi
     isConflict !== true
       ? 'This value has not been saved.'
       : entry === undefined
-        ? 'Another client deleted this key while you were editing. Saving will recreate it.'
+        ? `${disappearance} while you were editing. Saving will recreate it.`
         : `Another client saved revision ${count(entry.revision)} while you were editing. Your version is in green, theirs in red.`
   return html`<p class=${isConflict === true ? 'strip warning' : 'strip'} role="alert">
     <span>${text}</span>
@@ -176,7 +168,8 @@ function Actions({ session, shown, isHistory, onHistory, onClose }: ActionsProps
   const choose = async (event: Event): Promise<void> => {
     const input = event.target as HTMLInputElement
     const file = input.files?.[0]
-    if (file !== undefined) session.show({ entry, draft: new Uint8Array(await file.arrayBuffer()) })
+    if (file !== undefined)
+      session.show({ entry, draft: new Uint8Array(await file.arrayBuffer()), isJson: session.handle?.isJson })
     input.value = ''
   }
   return html`
@@ -203,5 +196,6 @@ function Actions({ session, shown, isHistory, onHistory, onClose }: ActionsProps
         />
       `
     }
+    ${session.name !== undefined && html`<${BulkMenu} source=${{ name: session.name, isKey: true }} />`}
   `
 }

@@ -1,12 +1,23 @@
 // The editing state of one key. It loads, saves and deletes the key, detects concurrent changes, and preserves unsaved
 // edits.
 import { messageOf } from '../../lib/errors.ts'
+import { now } from '../components/clock.ts'
 import { confirmAction, notify } from '../components/notifications.ts'
 import { Observable } from '../components/store.ts'
 import type { JsonSyntaxError } from '../model/json-text.ts'
 import { labelOf, type UiKey } from '../model/key-names.ts'
-import { readMetadata, deleteKey, readKey, saveKey, type LoadedKey } from '../api-client/keys.ts'
+import { disappearanceOf } from '../model/lifetime.ts'
+import {
+  readMetadata,
+  deleteKey,
+  leaseExists,
+  readKey,
+  saveKey,
+  type LoadedKey,
+  type StoredMetadata,
+} from '../api-client/keys.ts'
 import { nodeNow, RequestError } from '../api-client/request.ts'
+import { recreateKey } from './recreate-key.ts'
 import type { ValueHandle } from './value-editor.ts'
 
 type Bytes = Uint8Array<ArrayBuffer>
@@ -18,6 +29,8 @@ export interface EditorContent {
   readonly entry: LoadedKey | undefined
   /** An unsaved value, from an uploaded file, from earlier edits, or from a conflict. */
   readonly draft?: Bytes | undefined
+  /** Whether the draft replaces JSON. A draft with a syntax error does not show that itself. */
+  readonly isJson?: boolean | undefined
   /** Whether another client saved `entry` while the user was editing. */
   readonly isConflict?: boolean
 }
@@ -28,6 +41,8 @@ interface KeyState {
   readonly isEdited: boolean
   /** Whether another client has made a change that was not loaded because the user is editing. */
   readonly isNewer: boolean
+  /** Why the key no longer exists. Empty if it exists, or was never seen. */
+  readonly disappearance: string
   /** Remaining TTL of the key's lease, if it has one. */
   readonly ttlMs: number | undefined
   /** The status of a write in progress. Empty if there is none. */
@@ -40,6 +55,8 @@ interface Draft {
   readonly value: Bytes
   /** The revision on which the edits are based. */
   readonly replaces: number
+  readonly lastSeen: StoredMetadata | undefined
+  readonly isJson: boolean
 }
 
 const EMPTY = new Uint8Array(0)
@@ -52,6 +69,9 @@ addEventListener('beforeunload', (event) => {
   if (drafts.size > 0 || [...open].some(({ state }) => state.value.isEdited)) event.preventDefault()
 })
 
+export const hasUnsavedEdits = (key: UiKey): boolean =>
+  drafts.has(key) || [...open].some(({ name, state }) => name === key && state.value.isEdited)
+
 function takeDraft(key: UiKey): Draft | undefined {
   const draft = drafts.get(key)
   drafts.delete(key)
@@ -62,6 +82,7 @@ const LOADING: KeyState = {
   shown: undefined,
   isEdited: false,
   isNewer: false,
+  disappearance: '',
   ttlMs: undefined,
   waiting: '',
   failure: '',
@@ -73,11 +94,15 @@ export class KeySession {
   readonly state: Observable<KeyState>
   /** The handle of the current editor. */
   handle: ValueHandle | undefined
+  /** The key as it was last seen to exist. If it disappears, a save restores its content type and lifetime. */
+  #lastSeen: StoredMetadata | undefined
 
   constructor(name: UiKey | undefined) {
     this.name = name
     this.state = new Observable<KeyState>(LOADING)
-    if (name === undefined) this.show({ entry: undefined, draft: takeDraft(NEW)?.value })
+    if (name !== undefined) return
+    const draft = takeDraft(NEW)
+    this.show({ entry: undefined, draft: draft?.value, isJson: draft?.isJson })
   }
 
   get #entry(): LoadedKey | undefined {
@@ -86,6 +111,15 @@ export class KeySession {
 
   #set(change: Partial<KeyState>): void {
     this.state.set({ ...this.state.value, ...change })
+  }
+
+  /** Records the result of a read. */
+  #observe(found: StoredMetadata | undefined): void {
+    if (found !== undefined && found.revision !== 0) {
+      this.#lastSeen = found
+      this.#set({ disappearance: '' })
+    } else if (this.#lastSeen !== undefined && this.state.value.disappearance === '')
+      this.#set({ disappearance: disappearanceOf(this.#lastSeen, now()) })
   }
 
   /** Shows a value in a new editor. */
@@ -107,9 +141,13 @@ export class KeySession {
   /** Keeps unsaved edits as a draft, which is restored when the key is opened again. */
   close(): void {
     open.delete(this)
-    const { isEdited, shown } = this.state.value
-    if (!isEdited || this.handle === undefined) return
-    drafts.set(this.name ?? NEW, { value: this.handle.bytes(), replaces: shown?.entry?.revision ?? 0 })
+    if (this.state.value.isEdited) this.#keepDraft(this.name ?? NEW, this.#entry?.revision ?? 0)
+  }
+
+  #keepDraft(key: UiKey, replaces: number): void {
+    const { handle } = this
+    if (handle !== undefined)
+      drafts.set(key, { value: handle.bytes(), replaces, lastSeen: this.#lastSeen, isJson: handle.isJson })
   }
 
   /** Loads the key initially, and again when another client has changed it. Unsaved edits are never overwritten. */
@@ -117,9 +155,11 @@ export class KeySession {
     const { shown } = this.state.value
     if (this.name === undefined) return
     if (shown === undefined) return this.load(signal)
-    const { revision, ttlMs } = await readMetadata(this.name, signal)
+    const metadata = await readMetadata(this.name, signal)
+    const { revision, ttlMs } = metadata
     // The user may have saved while the request was in flight.
     if (this.state.value.shown !== shown || this.state.value.waiting !== '') return
+    this.#observe(metadata)
     const isNewer = revision !== (shown.entry?.revision ?? 0)
     if (isNewer && !this.state.value.isEdited) await this.load(signal)
     else if (isNewer !== this.state.value.isNewer || ttlMs !== undefined) this.#set({ isNewer, ttlMs })
@@ -128,11 +168,17 @@ export class KeySession {
   async load(signal?: AbortSignal): Promise<void> {
     if (this.name === undefined) return
     try {
+      const wasEdited = this.state.value.isEdited
       const entry = await readKey(this.name, { signal })
+      // The user may have started to type while the request was in flight.
+      if (this.state.value.isEdited && !wasEdited) return
       const draft = takeDraft(this.name)
+      this.#lastSeen ??= draft?.lastSeen
+      this.#observe(entry)
       this.show({
         entry,
         draft: draft?.value,
+        isJson: draft?.isJson,
         isConflict: draft !== undefined && draft.replaces !== (entry?.revision ?? 0),
       })
     } catch (error) {
@@ -143,9 +189,10 @@ export class KeySession {
   /** Shows a diff between the user's text and the currently stored value. */
   async compare(): Promise<void> {
     if (this.name === undefined) return
-    const draft = this.handle?.bytes() ?? EMPTY
     try {
-      this.show({ entry: await readKey(this.name), draft, isConflict: true })
+      const entry = await readKey(this.name)
+      this.#observe(entry)
+      this.show({ entry, draft: this.handle?.bytes() ?? EMPTY, isJson: this.handle?.isJson, isConflict: true })
     } catch (error) {
       notify(messageOf(error), { isError: true })
     }
@@ -166,27 +213,36 @@ export class KeySession {
     return this.#write(async () => {
       const value = handle.bytes()
       const entry = this.#entry
-      const change = { value, contentType: entry?.contentType ?? '', replaces: entry?.revision ?? 0, note }
-      const revision = await saveKey(key, change, this.#onWait)
-      await this.#saved(handle, value, revision)
+      const former = entry ?? this.#lastSeen
+      const content = { value, contentType: former?.contentType ?? '', note }
+      const revision = await (entry === undefined && former !== undefined
+        ? recreateKey(key, content, former, this.#onWait)
+        : saveKey(key, { ...content, replaces: entry?.revision ?? 0 }, this.#onWait))
+      if (revision === undefined) return false
+      await this.#saved(key, value, revision)
       notify(`Saved ${labelOf(key)}`)
+      return true
     })
   }
 
   /**
    * Updates the state after a save. The editor keeps its cursor position and undo history, unless it showed a draft or
-   * a diff.
+   * a diff. Text that was typed during the write remains unsaved.
    */
-  async #saved(handle: ValueHandle, value: Bytes, revision: number): Promise<void> {
+  async #saved(key: UiKey, value: Bytes, revision: number): Promise<void> {
     const { shown } = this.state.value
-    this.#set({ isEdited: false, isNewer: false })
-    if (shown?.entry === undefined || shown.draft !== undefined) return this.load()
-    handle.markSaved()
+    const current = this.handle?.bytes() ?? value
+    const isEdited = current.length !== value.length || current.some((byte, at) => byte !== value[at])
+    if (shown?.entry === undefined || shown.draft !== undefined) {
+      if (isEdited) this.#keepDraft(key, revision)
+      this.#set({ isEdited: false, isNewer: false })
+      return this.load()
+    }
     const { version, origin } = shown.entry
     // A cluster that has not finished its upgrade does not record timestamps.
     const atMs = origin.atMs === undefined ? undefined : nodeNow()
     const entry = { ...shown.entry, value, revision, version: version + 1, origin: { atMs, by: '' } }
-    this.#set({ shown: { ...shown, entry } })
+    this.#set({ shown: { ...shown, entry }, isEdited, isNewer: false })
   }
 
   /** Resolves with true if the key was deleted. The notification offers an undo. */
@@ -194,19 +250,26 @@ export class KeySession {
     const entry = this.#entry
     if (entry === undefined) return false
     return this.#write(async () => {
-      await deleteKey(entry.key, entry.revision, this.#onWait)
+      const { key, lease } = entry
+      // A renewal changes the remaining time, but not the revision.
+      const { ttlMs, readAt } = this.#lastSeen ?? entry
+      const hadLease = lease !== undefined && (await leaseExists(lease)) === true
+      await deleteKey(key, entry.revision, this.#onWait)
+      // A key's own TTL ends with the key, whereas the lease of an application outlives it.
+      const isOwnTtl = hadLease && (await leaseExists(lease)) === false
       this.#set({ isEdited: false })
-      notify(`Deleted ${labelOf(entry.key)}`, { action: { name: 'Undo', run: () => void undoDelete(entry) } })
+      const run = (): void => void undoDelete({ ...entry, ttlMs, readAt, isOwnTtl })
+      notify(`Deleted ${labelOf(key)}`, { action: { name: 'Undo', run } })
+      return true
     })
   }
 
   readonly #onWait = ({ message }: RequestError): void => this.#set({ waiting: `Retrying: ${message}` })
 
-  async #write(work: () => Promise<void>): Promise<boolean> {
+  async #write(work: () => Promise<boolean>): Promise<boolean> {
     this.#set({ waiting: 'Saving …' })
     try {
-      await work()
-      return true
+      return await work()
     } catch (error) {
       const isConflict = error instanceof RequestError && error.code === 'PRECONDITION_FAILED'
       if (isConflict && this.name !== undefined) await this.compare()
@@ -224,16 +287,13 @@ const confirmationFor = ({ line, reason }: JsonSyntaxError): Parameters<typeof c
   action: 'Save',
 })
 
-/** Recreates a deleted key. If its lease has expired, the key is recreated without one. */
-async function undoDelete({ key, value, contentType, lease }: LoadedKey): Promise<void> {
-  const save = (kept: string | undefined) => saveKey(key, { value, contentType, replaces: 0, lease: kept }, () => {})
+async function undoDelete(deleted: LoadedKey & { readonly isOwnTtl: boolean }): Promise<void> {
+  const { key, value, contentType } = deleted
   try {
-    await save(lease).catch((error: unknown) => {
-      if (!(error instanceof RequestError) || error.code !== 'LEASE_NOT_FOUND') throw error
-      return save(undefined)
-    })
-    notify(`Reverted the deletion of ${labelOf(key)}`)
+    if ((await recreateKey(key, { value, contentType }, deleted)) !== undefined)
+      notify(`Reverted the deletion of ${labelOf(key)}`)
   } catch (error) {
-    notify(messageOf(error), { isError: true })
+    const isConflict = error instanceof RequestError && error.code === 'PRECONDITION_FAILED'
+    notify(isConflict ? `${labelOf(key)} exists again, so it was left as it is.` : messageOf(error), { isError: true })
   }
 }

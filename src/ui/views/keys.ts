@@ -18,6 +18,7 @@ import { age, shortSize } from '../model/format.ts'
 import { readMetadata } from '../api-client/keys.ts'
 import type { KeyListRow } from '../api-client/listing.ts'
 import { nodeNow } from '../api-client/request.ts'
+import { BulkMenu } from './bulk-dialog.ts'
 import { useListing, type KeyListing } from './key-listing.ts'
 import { FolderHistory } from './folder-history.ts'
 import { KeyPanel } from './key-panel.ts'
@@ -202,7 +203,7 @@ interface ToolsProps {
   readonly onCreate: () => void
 }
 
-/** The toolbar: the prefix input, the search box, and the history and create buttons. */
+/** The toolbar: the prefix input, the search box, and the actions on the folder. */
 function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
   const { key, isHistory } = useObservable(route)
   const isOpen = isHistory === true && key === undefined
@@ -236,6 +237,7 @@ function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
         onClick=${() => navigate({ view: 'keys', prefix, isHistory: !isOpen })}
       />
       <${IconButton} icon="plus" label="New key" onClick=${onCreate} />
+      ${prefix.endsWith('/') && html`<${BulkMenu} source=${{ name: prefix, isKey: false }} />`}
     </div>
   `
 }

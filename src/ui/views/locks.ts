@@ -1,6 +1,6 @@
 // The Locks view: locks, elections and leases, with their holders, waiters and remaining TTLs.
 import type { ComponentChild } from 'preact'
-import { useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
 import { highlightProps } from '../components/highlight.ts'
 import { html } from '../components/html.ts'
@@ -8,7 +8,7 @@ import { confirmAction, notify } from '../components/notifications.ts'
 import { Page } from '../components/page.ts'
 import { route } from '../components/router.ts'
 import { usePolling, useObservable } from '../components/store.ts'
-import { encodeKey, keyOfDocument, labelOf, type UiKey } from '../model/key-names.ts'
+import { encodeKey, fromBase64url, keyOfDocument, keyOfText, labelOf, type UiKey } from '../model/key-names.ts'
 import { count, duration, holderOf, plural } from '../model/format.ts'
 import { readSelf } from '../api-client/account.ts'
 import { readJson, useHealth } from '../api-client/health.ts'
@@ -48,6 +48,40 @@ interface Found {
 /** Maximum number of rows in each table. */
 const SHOWN = 500
 
+async function readLeaseKeys(id: string, signal?: AbortSignal): Promise<readonly UiKey[]> {
+  const { keys, keys64 = [] } = await readJson<{ keys: string[]; keys64?: string[] }>(`/v1/leases/${id}`, { signal })
+  return [...keys.map(keyOfText), ...keys64.map(fromBase64url)]
+}
+
+/** Each name takes a request, so one poll reads only this many new names, and rereads this many of the oldest. */
+const NAMES_PER_POLL = { new: 100, known: 5 }
+
+/** Returns the key of each lease that has exactly one, by lease ID. */
+function useSoleKeys(leases: readonly Lease[] | undefined): ReadonlyMap<string, UiKey | undefined> {
+  const names = useRef(new Map<string, UiKey | undefined>()).current
+  const [, render] = useState(0)
+  useEffect(() => {
+    const controller = new AbortController()
+    const ids = new Set(leases?.filter(({ keyCount }) => keyCount === 1).map(({ id }) => id))
+    for (const id of names.keys()) if (!ids.has(id)) names.delete(id)
+    const unread = [...ids].filter((id) => !names.has(id)).slice(0, NAMES_PER_POLL.new)
+    const read = async (): Promise<void> => {
+      for (const id of [...unread, ...[...names.keys()].slice(0, NAMES_PER_POLL.known)]) {
+        // The lease may have ended. Its row then keeps showing the ID until the next poll removes it.
+        const keys = await readLeaseKeys(id, controller.signal).catch(() => undefined)
+        if (controller.signal.aborted) return
+        if (keys === undefined) continue
+        names.delete(id)
+        names.set(id, keys.length === 1 ? keys[0] : undefined)
+      }
+      render((renders) => renders + 1)
+    }
+    void read()
+    return () => controller.abort()
+  }, [leases])
+  return names
+}
+
 export function Locks() {
   const [found, setFound] = useState<Found>()
   const [failure, setFailure] = useState('')
@@ -69,6 +103,7 @@ export function Locks() {
     2_000,
     [],
   )
+  const soleKeys = useSoleKeys(found?.leases)
   const { prefix } = useObservable(route)
   // If the node is unreachable, the banner already reports it.
   const isReachable = useHealth().failure === undefined
@@ -89,7 +124,7 @@ export function Locks() {
         title="Leases with keys"
         caveat=${isFiltered ? 'Without the admin permission, you cannot see the leases of other accounts.' : undefined}
         columns=${['Lease', 'Keys', 'TTL', 'Expiry', '']}
-        rows=${ofKeys.map((lease) => html`<${LeaseRow} key=${lease.id} lease=${lease} />`)}
+        rows=${ofKeys.map((lease) => html`<${LeaseRow} key=${lease.id} lease=${lease} soleKey=${lease.keyCount === 1 ? soleKeys.get(lease.id) : undefined} />`)}
       />
       ${isMore && html`<p class="hint">Showing the first ${count(SHOWN)} of each.</p>`}
     <//>
@@ -179,18 +214,16 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
   `
 }
 
-function LeaseRow({ lease: { id, ttlMs, remainingMs, keyCount } }: { lease: Lease }) {
+const keyLink = (key: UiKey): ComponentChild => html`<a href=${`#/keys/?key=${encodeKey(key)}`}>${labelOf(key)}</a>`
+
+function LeaseRow({ lease, soleKey }: { lease: Lease; soleKey: UiKey | undefined }) {
+  const { id, ttlMs, remainingMs, keyCount } = lease
   const [keys, setKeys] = useState<readonly UiKey[]>()
   const toggle = (): void => {
     if (keys !== undefined) setKeys(undefined)
     else
-      readJson<{ keys: string[]; keys64?: string[] }>(`/v1/leases/${id}`)
-        .then(({ keys: texts, keys64 = [] }) =>
-          setKeys([
-            ...texts.map((text) => keyOfDocument(text, undefined)),
-            ...keys64.map((other) => keyOfDocument(undefined, other)),
-          ]),
-        )
+      readLeaseKeys(id)
+        .then(setKeys)
         .catch((error: unknown) => notify(messageOf(error), { isError: true }))
   }
   const revoke = (): Promise<void> =>
@@ -204,8 +237,14 @@ function LeaseRow({ lease: { id, ttlMs, remainingMs, keyCount } }: { lease: Leas
     <tr>
       <td class="number">${id}</td>
       <td>
-        <button type="button" aria-expanded=${keys !== undefined} onClick=${toggle}>${plural(keyCount, 'key')}</button>
-        ${keys?.slice(0, SHOWN).map((key) => html`<div><a href=${`#/keys/?key=${encodeKey(key)}`}>${labelOf(key)}</a></div>`)}
+        ${
+          soleKey === undefined
+            ? html`<button type="button" aria-expanded=${keys !== undefined} onClick=${toggle}>
+                  ${plural(keyCount, 'key')}
+                </button>
+                ${keys?.slice(0, SHOWN).map((key) => html`<div>${keyLink(key)}</div>`)}`
+            : keyLink(soleKey)
+        }
       </td>
       <td><span class="narrow">TTL </span>${duration(ttlMs)}</td>
       <td><${TimeLeft} ms=${remainingMs} /></td>

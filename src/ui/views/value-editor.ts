@@ -21,8 +21,10 @@ const WHOLE_MAX = 131_072
 export interface ValueHandle {
   /** Returns the bytes to store. They are exactly the original bytes unless the user changed the text. */
   readonly bytes: () => Uint8Array<ArrayBuffer>
+  /** Whether the value is meant to be JSON. Viewing it as text or in hexadecimal does not change that. */
+  readonly isJson: boolean
+  /** Returns the syntax error of a value that is meant to be JSON, whatever its size. */
   readonly fault: () => JsonSyntaxError | undefined
-  readonly markSaved: () => void
 }
 
 interface Props {
@@ -31,8 +33,8 @@ interface Props {
   readonly name: UiKey
   readonly value: Uint8Array<ArrayBuffer>
   readonly contentType: string
-  /** The stored value, if `value` is an unsaved draft. */
-  readonly saved?: Uint8Array | undefined
+  /** Treats the value as JSON even if it does not look like it. */
+  readonly isJson?: boolean | undefined
   /** The conflicting value from another client, to diff against. */
   readonly theirs?: Uint8Array | undefined
   readonly onEdited: (isEdited: boolean) => void
@@ -41,19 +43,23 @@ interface Props {
 }
 
 /** Holds the text and display mode, and exposes them to the panel through `onHandle`. */
-function useValue({ name, value, contentType, onEdited, onHandle }: Props) {
+function useValue({ name, value, contentType, isJson: wasJson, theirs, onEdited, onHandle }: Props) {
   const given = useMemo(() => decodeText(value), [value])
   /** The text, including edits made before the last mode switch. */
   const [text, setText] = useState(given)
-  const [isWhole, setWhole] = useState(value.length <= WHOLE_MAX)
-  const [mode, setMode] = useState<Mode>(() => modeOf(text, name, contentType, isWhole))
+  const [isLarge] = useState(value.length > WHOLE_MAX)
+  // A conflict is always shown in full, because the difference may be anywhere.
+  const [isWhole, setWhole] = useState(!isLarge || (theirs !== undefined && given !== undefined))
+  const language = useMemo(() => languageOf(given ?? '', name, contentType), [given])
+  const [mode, setMode] = useState<Mode>(given === undefined ? 'Hex' : wasJson === true ? 'JSON' : language)
+  const isJson = wasJson === true || language === 'JSON' || mode === 'JSON'
   const [fault, setFault] = useState<JsonSyntaxError>()
   const editor = useRef<CodeEditor | undefined>(undefined)
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined)
   const isTyped = mode !== 'Hex' && isWhole
-  /** Pretty-prints JSON for display, unless it is already indented. */
+  /** Pretty-prints JSON for display, unless it is already indented, or might then exceed the size limit. */
   const layOutFor = (one: string | undefined): string | undefined =>
-    one === undefined || mode !== 'JSON' || !isTyped || hasLayout(one) ? one : prettyPrint(one)
+    one === undefined || mode !== 'JSON' || isLarge || hasLayout(one) ? one : prettyPrint(one)
   const laidOut = useMemo(() => layOutFor(text), [text, mode, isTyped])
 
   /** Returns the current text. If it is unedited, returns the original rather than the pretty-printed form. */
@@ -61,20 +67,23 @@ function useValue({ name, value, contentType, onEdited, onHandle }: Props) {
     const now = isTyped ? editor.current?.text : undefined
     return now === undefined || now === laidOut ? text : now
   }
-  const findNow = (): JsonSyntaxError | undefined =>
-    mode === 'JSON' && isTyped ? findSyntaxError(current() ?? '') : undefined
+  const findNow = (): JsonSyntaxError | undefined => {
+    if (!isJson) return undefined
+    const now = current()
+    return now === undefined ? { at: 0, line: 1, reason: 'the value is not UTF-8 text' } : findSyntaxError(now)
+  }
   const bytes = (): Uint8Array<ArrayBuffer> => {
     const now = current()
     return now === undefined || now === given ? value : new TextEncoder().encode(now)
   }
-  useEffect(() => onHandle({ bytes, fault: findNow, markSaved: () => editor.current?.markSaved() }))
+  useEffect(() => onHandle({ bytes, isJson, fault: findNow }))
   const check = (): void => {
     clearTimeout(timer.current)
     timer.current = setTimeout(() => setFault(findNow()), 200)
   }
   useEffect(check, [mode, isWhole])
   const change = (): void => {
-    onEdited(editor.current?.isChanged === true && current() !== given)
+    onEdited(current() !== given)
     check()
   }
   const show = (next: Mode): void => {
@@ -85,12 +94,12 @@ function useValue({ name, value, contentType, onEdited, onHandle }: Props) {
 }
 
 export function ValueEditor(props: Props) {
-  const { id, value, saved = value, theirs, onDownload } = props
+  const { id, value, theirs, onDownload } = props
   const { text, laidOut, layOutFor, current, mode, show, isWhole, setWhole, isTyped, fault, change, editor } =
     useValue(props)
-  const [savedText, theirText] = useMemo(
-    () => [saved, theirs].map((bytes) => (bytes === undefined || !isTyped ? undefined : layOutFor(decodeText(bytes)))),
-    [saved, theirs, mode, isTyped],
+  const theirText = useMemo(
+    () => (theirs === undefined || !isTyped ? undefined : layOutFor(decodeText(theirs))),
+    [theirs, mode, isTyped],
   )
   return html`
     <div class="bar">
@@ -112,7 +121,6 @@ export function ValueEditor(props: Props) {
     <${Editor}
       id=${`${id} ${mode} ${isWhole}`}
       ...${contentOf(mode, isWhole, mode === 'Hex' ? text : laidOut, value)}
-      saved=${savedText}
       label="Value"
       language=${mode === 'Hex' ? 'Text' : mode}
       isReadOnly=${!isTyped}
@@ -145,11 +153,6 @@ const Modes = ({ mode, isText, onMode }: { mode: Mode; isText: boolean; onMode: 
     )}
   </div>
 `
-
-function modeOf(text: string | undefined, name: UiKey, contentType: string, isWhole: boolean): Mode {
-  if (text === undefined) return 'Hex'
-  return isWhole ? languageOf(text, name, contentType) : 'Text'
-}
 
 interface JsonStateProps {
   readonly fault: JsonSyntaxError | undefined

@@ -103,6 +103,7 @@ it('is built as a few files that work under any path, with the licenses of bundl
     expect(address).toMatch(/^ui\/.*\?v=/)
     expect((await app.server.inject({ url: `/${address}` })).statusCode).toBe(200)
   }
+  expect((await app.server.inject({ url: '/ui/moving-data.txt' })).payload).toContain('quorate export')
   const licences = (await app.server.inject({ url: '/ui/licences.txt' })).payload
   for (const name of ['preact', 'htm', 'uplot', '@codemirror/view', '@lezer/lr', 'style-mod'])
     expect(licences).toMatch(new RegExp(`^${name} \\d[^]*?Permission is hereby granted`, 'm'))
