@@ -63,9 +63,11 @@ async function content() {
 function before(prototype, method, nth, act) {
   const original = prototype[method]
   let calls = 0
-  vi.spyOn(prototype, method).mockImplementation(function (...args) {
-    return Promise.resolve(++calls === nth && act()).then(() => original.apply(this, args))
-  })
+  const delayed = async function (...args) {
+    if (++calls === nth) await act()
+    return original.apply(this, args)
+  }
+  vi.spyOn(prototype, method).mockImplementation(delayed as () => never)
 }
 
 const entriesOf = (minLength, ...names) => array(tuple(constantFrom(...names), constantFrom('1', '2')), { minLength })
@@ -104,14 +106,26 @@ test('lists every key, keeps those with a lease, and records the note', async ()
   )
   expect(await pruned(...args)).toEqual({
     stdout: `${keys}1 key written, 1 unchanged, 1 deleted, 1 kept
-To undo the import, and also any later changes by others under the prefix, run:
+To undo this run, and also any later changes by others under the prefix, run:
   quorate revert --prefix p/ --to r${revision} --endpoints ${endpoint}\n`,
-    stderr: '',
+    stderr: `starting at revision ${revision}\n`,
     exitCode: 0,
   })
   const notes = []
   for await (const { note } of client.history({ prefix: 'p/' }, { since: revision })) notes.push(note)
   expect(notes).toEqual(['commit 1', 'commit 1'])
+})
+
+test('says when a write removes a TTL or changes a content type', async () => {
+  await client.put('p/a', '1', { ttlMs: 3_600_000 })
+  await client.put('p/b', '1', { contentType: 'application/json' })
+  expect((await pruned('{"p/a":1,"p/b":1}', '--dry-run')).stdout).toContain(
+    'write: p/a (removes its lease or TTL)\nwrite: p/b (changes its content type)\n',
+  )
+  expect(JSON.parse((await pruned('{"p/a":1,"p/b":1}', '--json')).stdout).writtenKeys).toEqual([
+    { key: 'p/a', removesLease: true },
+    { key: 'p/b', changesContentType: true },
+  ])
 })
 
 test('deletes more keys than one transaction holds, under a binary prefix', async () => {
@@ -190,4 +204,41 @@ test.each([VALID, '{"p/a":1,"p/c":1}'])('deletes nothing if the file changes to 
     stderr: expect.stringContaining('changed during the import'),
   })
   expect(await content()).toHaveProperty('p/old')
+})
+
+test('after SIGTERM, lists what it has changed and how to undo that', async () => {
+  const { revision } = await client.put('p/old', '1')
+  writeFileSync(file, VALID)
+  let interrupt
+  const list = Reflect.get(Client.prototype, 'list')
+  vi.spyOn(Client.prototype, 'list').mockImplementationOnce(function (...args) {
+    interrupt('SIGTERM')
+    return list.apply(this, args)
+  })
+  const args = ['import', file, '--prune', 'p/', '--endpoints', endpoint]
+  const { stdout, stderr, exitCode } = await run(args, { onReady: (send) => (interrupt = send) })
+  expect([exitCode, stdout.toString()]).toEqual([143, 'write: p/a\n'])
+  expect(stderr).toContain(`quorate revert --prefix p/ --to r${revision} `)
+})
+
+test('needs permissions only for the prefix', async () => {
+  await fill({ 'p/old': '1' })
+  await using admin = new Client({ endpoints: endpoint, token: (await client.auth.init()).token })
+  const tokenFile = join(directory, 'token')
+  try {
+    for (const [allow, flags] of [
+      [['read'], ['--dry-run']],
+      [['read', 'write'], []],
+    ]) {
+      const roles = { job: { grants: [{ prefix: 'p/', allow }] } }
+      await admin.auth.change({ roles, accounts: { job: { roles: ['job'] } }, mode: 'enforce' })
+      writeFileSync(tokenFile, (await admin.auth.createToken('job')).token)
+      expect(await pruned(VALID, '--token-file', tokenFile, ...flags)).toMatchObject({
+        exitCode: 0,
+        stdout: expect.stringContaining('write: p/a\ndelete: p/old\n'),
+      })
+    }
+  } finally {
+    await admin.auth.change({ mode: 'off' })
+  }
 })

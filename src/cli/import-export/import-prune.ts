@@ -11,7 +11,7 @@ import { ProgressLine } from '../shared/progress.ts'
 import { isMain } from '../shared/run-command.ts'
 import { InputError, type ImportedEntry } from './import-entry.ts'
 import type { ImportSource } from './import-source.ts'
-import { importItemOf, shownKey, type WriteRules } from './import-writer.ts'
+import { importItemOf, shownKey, type ImportSideEffects, type WriteRules } from './import-writer.ts'
 
 /** Deletions per transaction. Each has one comparison, and even the longest names fit. */
 const BATCH_KEYS = 125
@@ -28,7 +28,7 @@ interface SurplusKey {
 
 export class ImportPruner {
   /** These lists hold what was done, or what would be done in a dry run. */
-  readonly written: KeyString[] = []
+  readonly written = new Map<KeyString, ImportSideEffects>()
   readonly deleted: KeyString[] = []
   readonly kept = new Map<KeyString, keyof typeof KEPT_BECAUSE>()
   readonly #client: Client
@@ -39,7 +39,7 @@ export class ImportPruner {
   #checkedCount = 0
   #selectedCount = 0
   /** The store's revision before the first write. */
-  #revision = 0
+  revision = 0
 
   constructor(client: Client, rules: WriteRules, prefix: KeyString) {
     this.#client = client
@@ -52,7 +52,7 @@ export class ImportPruner {
     await source.checkComplete((entry) => this.#positions.set(this.#nameOf(entry), this.#checkedCount++))
     const { timeoutMs, signal } = this.#rules
     const prefix = keyOfString(this.#prefix)
-    this.#revision = (await this.#client.page({ prefix, limit: 1, keysOnly: true, timeoutMs, signal })).revision
+    this.revision = (await this.#client.page({ prefix, limit: 1, keysOnly: true, timeoutMs, signal })).revision
     return this.#positions.size
   }
 
@@ -92,7 +92,7 @@ export class ImportPruner {
     throw new InputError(`${shownKey(item.name)} is outside --prune ${shownKey(this.#prefix)}`)
   }
 
-  /** A key whose revision is at most `#revision` still has the revision that it had before the import. */
+  /** A key whose revision is at most `this.revision` still has the revision that it had before the import. */
   async #findSurplus(): Promise<readonly SurplusKey[]> {
     const { timeoutMs, signal } = this.#rules
     const surplus: SurplusKey[] = []
@@ -101,7 +101,7 @@ export class ImportPruner {
       const name = keyString(key)
       if (this.#positions.has(name)) continue
       if (lease !== undefined) this.kept.set(name, 'lease')
-      else if (revision > this.#revision) this.kept.set(name, 'changed')
+      else if (revision > this.revision) this.kept.set(name, 'changed')
       else surplus.push({ name, revision })
     }
     return surplus
@@ -129,31 +129,35 @@ export class ImportPruner {
     }
   }
 
-  /** The command that undoes this import. Undefined if nothing is known to have changed. */
+  /** The command that undoes this run. Undefined if nothing is known to have changed. */
   revertCommand(options: CommonOptions): string | undefined {
-    if (this.#rules.isDryRun || this.written.length + this.deleted.length === 0) return undefined
+    if (this.#rules.isDryRun || this.written.size + this.deleted.length === 0) return undefined
     const bytes = keyToBytes(this.#prefix)
     const isText = displayBytes(bytes) === bytes.toString()
     const prefix = isText ? [bytes.toString()] : [bytes.toString('base64url'), '--key64']
     const store = isMain(options) ? [] : ['--store', options.store!]
-    const flags = ['--to', `r${this.#revision}`, ...store, '--endpoints', options.endpoints.join(',')]
+    const flags = ['--to', `r${this.revision}`, ...store, '--endpoints', options.endpoints.join(',')]
     return ['quorate', 'revert', '--prefix', ...prefix, ...flags].map(shellQuote).join(' ')
   }
 
   /** One line for each key that was written, deleted or kept. */
   lines(): string[] {
     return [
-      ...this.written.toSorted().map((name) => `write: ${shown(name)}`),
+      ...this.#sortedWrites().map(([name, effects]) => `write: ${shown(name)}${effectsText(effects)}`),
       ...this.deleted.map((name) => `delete: ${shown(name)}`),
       ...Array.from(this.kept, ([name, why]) => `keep: ${shown(name)} (${KEPT_BECAUSE[why]})`),
     ]
+  }
+
+  #sortedWrites(): [KeyString, ImportSideEffects][] {
+    return [...this.written].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
   json(): object {
     return {
       deleted: this.deleted.length,
       kept: this.kept.size,
-      writtenKeys: this.written.toSorted().map(named),
+      writtenKeys: this.#sortedWrites().map(([name, effects]) => Object.assign(named(name), effects)),
       deletedKeys: this.deleted.map(named),
       keptKeys: Array.from(this.kept, ([name, reason]) => ({ ...named(name), reason })),
     }
@@ -162,5 +166,8 @@ export class ImportPruner {
 
 const shown = (name: KeyString): string => displayBytes(keyToBytes(name))
 const named = (name: KeyString): object => keyJson(keyToBytes(name))
+
+const effectsText = ({ removesLease, changesContentType }: ImportSideEffects): string =>
+  (removesLease ? ' (removes its lease or TTL)' : '') + (changesContentType ? ' (changes its content type)' : '')
 
 const changedFile = (): InputError => new InputError('the file changed during the import, so no key was deleted')

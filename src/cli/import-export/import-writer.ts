@@ -35,6 +35,14 @@ export interface WriteRules {
 /** Why an entry that differs from the store was not written. */
 export type ImportSkipReason = 'outside-prefix' | 'existing' | 'lease-without-time' | 'refused'
 
+/** What a write changes in an existing key, besides its value. */
+export interface ImportSideEffects {
+  readonly removesLease?: true
+  readonly changesContentType?: true
+}
+
+type OnKeyWritten = (name: KeyString, effects: ImportSideEffects) => void
+
 export class ImportWriter {
   /** The number of keys written, or that would be written in a dry run. */
   written = 0
@@ -48,7 +56,7 @@ export class ImportWriter {
   readonly rejections: string[] = []
   readonly #client: Client
   readonly #rules: WriteRules
-  readonly #onWritten: ((name: KeyString) => void) | undefined
+  readonly #onWritten: OnKeyWritten | undefined
   #batch: Item[] = []
   #batchBytes = 0
   readonly #running = new Set<Promise<void>>()
@@ -60,7 +68,7 @@ export class ImportWriter {
   #gap: { readonly after: KeyString; readonly to: KeyString | undefined } | undefined
   #failure: unknown
 
-  constructor(client: Client, rules: WriteRules, onWritten?: (name: KeyString) => void) {
+  constructor(client: Client, rules: WriteRules, onWritten?: OnKeyWritten) {
     this.#client = client
     this.#rules = rules
     this.#onWritten = onWritten
@@ -149,8 +157,15 @@ export class ImportWriter {
     const isBelow = (to: KeyString | undefined): boolean => to === undefined || last.name < to
     let to = this.#gap?.to
     if (this.#gap === undefined || first.name <= this.#gap.after || !isBelow(to)) {
-      const { entries } = await this.#client.page({ from: first.key, limit: 1, keysOnly: true, timeoutMs, signal })
-      to = entries[0] && keyString(entries[0].key)
+      try {
+        const { entries } = await this.#client.page({ from: first.key, limit: 1, keysOnly: true, timeoutMs, signal })
+        to = entries[0] && keyString(entries[0].key)
+      } catch (error) {
+        // An account that is limited to a prefix may not read this open range, so each key is compared instead.
+        if (!(error instanceof ClientError) || error.code !== 'PERMISSION_DENIED') throw error
+        this.#isFresh = false
+        return false
+      }
     }
     this.#isFresh &&= isBelow(to)
     this.#gap = { after: last.name, to }
@@ -168,10 +183,13 @@ export class ImportWriter {
       equalBytes(current.value, entry.value) &&
       current.contentType === contentType &&
       (current.lease !== undefined) === (ttlMs !== undefined)
-    if (isEqual) this.equal++
-    else if (!ifAbsent) return item
-    else this.#skip('existing')
-    return undefined
+    if (isEqual) return void this.equal++
+    if (ifAbsent) return this.#skip('existing')
+    const effects: ImportSideEffects = {
+      ...(current.lease !== undefined && ttlMs === undefined && { removesLease: true }),
+      ...(current.contentType !== contentType && { changesContentType: true }),
+    }
+    return { ...item, effects }
   }
 
   /** With --if-absent, each key needs its own write, because the condition applies per key. */
@@ -209,7 +227,7 @@ export class ImportWriter {
 
   #count(items: readonly Item[]): void {
     this.written += items.length
-    for (const { name } of items) this.#onWritten?.(name)
+    for (const { name, effects = {} } of items) this.#onWritten?.(name, effects)
   }
 
   /** Returns undefined if the entry is skipped. */
@@ -274,4 +292,5 @@ interface Item {
   readonly ttlMs: number | undefined
   readonly command: PutCommand
   readonly bytes: number
+  readonly effects?: ImportSideEffects
 }

@@ -11,7 +11,7 @@ import { ImportSource } from './import-source.ts'
 import { ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal, warn, writeJson } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
-import { argumentBytes, openClient, runCommand } from '../shared/run-command.ts'
+import { argumentBytes, openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
 
 export interface ImportOptions extends KeyOptions, NoteCommandOptions {
@@ -26,38 +26,49 @@ export interface ImportOptions extends KeyOptions, NoteCommandOptions {
 }
 
 export const importFile = (io: DataIo, file: string, options: ImportOptions): Promise<void> =>
-  runCommand(io, options, async ({ endpoints, expected, signal }) => {
-    const rules: WriteRules = {
-      ifAbsent: options.ifAbsent === true,
-      isDryRun: options.dryRun === true,
-      prefix: prefixOf(options),
-      leaseTtlMs: options.leaseTtl,
-      note: options.note,
-      timeoutMs: options.timeout ?? TRANSFER_TIMEOUT_MS,
-      signal,
-    }
-    const pruned = prunedPrefixOf(options)
-    const source = new ImportSource(io, file, signal)
-    // A session allows each write to be retried until its outcome is known.
-    const client = openClient(options, { endpoints, expected, sessions: true })
-    const pruner = pruned === undefined ? undefined : new ImportPruner(client, rules, pruned)
-    const writer = new ImportWriter(client, rules, (name) => pruner?.written.push(name))
-    try {
-      const total = await (pruner?.prepare(source) ?? source.check(options.incomplete === true))
-      const { incompleteness: lack, warning } = await copy(io, source, writer, total, pruner)
-      if (warning !== undefined) await warn(io, options, warning)
-      if (pruner === undefined) return await report(io, writer, options, lack && `${source.name} ${lack}`)
-      await pruner.prune(io)
-      return await reportPruned(io, writer, pruner, options)
-    } catch (error) {
-      await writer.settled()
-      const revert = pruner?.revertCommand(options)
-      if (revert !== undefined) await warn(io, options, `the prefix is only partly updated. ${UNDO} ${revert}`)
-      throw importFailure(error, writer.written + (pruner?.deleted.length ?? 0), signal)
-    } finally {
-      await client.close()
-    }
+  runCommand(io, options, (context) => run(context, file, options), {
+    // A cancelled pipeline sends SIGTERM, and must still learn how to undo its changes.
+    stopSignals: options.prune === undefined ? ['SIGINT'] : ['SIGINT', 'SIGTERM'],
   })
+
+async function run(
+  { io, endpoints, expected, signal }: CommandContext,
+  file: string,
+  options: ImportOptions,
+): Promise<number> {
+  const rules: WriteRules = {
+    ifAbsent: options.ifAbsent === true,
+    isDryRun: options.dryRun === true,
+    prefix: prefixOf(options),
+    leaseTtlMs: options.leaseTtl,
+    note: options.note,
+    timeoutMs: options.timeout ?? TRANSFER_TIMEOUT_MS,
+    signal,
+  }
+  const pruned = prunedPrefixOf(options)
+  const source = new ImportSource(io, file, signal)
+  // A session allows each write to be retried until its outcome is known.
+  const client = openClient(options, { endpoints, expected, sessions: true })
+  const pruner = pruned === undefined ? undefined : new ImportPruner(client, rules, pruned)
+  const writer = new ImportWriter(client, rules, (name, effects) => pruner?.written.set(name, effects))
+  try {
+    const total = await (pruner?.prepare(source) ?? source.check(options.incomplete === true))
+    // A run that is killed cannot report anything afterwards.
+    if (pruner !== undefined && !rules.isDryRun && options.json !== true)
+      await write(io.stderr, `starting at revision ${pruner.revision}\n`)
+    const { incompleteness: lack, warning } = await copy(io, source, writer, total, pruner)
+    if (warning !== undefined) await warn(io, options, warning)
+    if (pruner === undefined) return await report(io, writer, options, lack && `${source.name} ${lack}`)
+    await pruner.prune(io)
+    return await reportPruned(io, writer, pruner, options)
+  } catch (error) {
+    await writer.settled()
+    if (pruner !== undefined) await reportPartial(io, pruner, options)
+    throw importFailure(error, writer.written + (pruner?.deleted.length ?? 0), signal)
+  } finally {
+    await client.close()
+  }
+}
 
 /** Writes all entries. */
 async function copy(
@@ -144,7 +155,7 @@ async function report(
 const summaryOf = (written: number, equal: number, { dryRun }: ImportOptions): string =>
   `${written} ${written === 1 ? 'key' : 'keys'} ${dryRun === true ? 'would be written' : 'written'}, ${equal} unchanged`
 
-const UNDO = 'To undo the import, and also any later changes by others under the prefix, run:'
+const UNDO = 'To undo this run, and also any later changes by others under the prefix, run:'
 
 async function reportPruned(
   io: DataIo,
@@ -163,6 +174,13 @@ async function reportPruned(
     await write(io.stdout, `${lines.join('\n')}\n`)
   }
   return [...pruner.kept.values()].includes('changed') ? EXIT.notApplied : EXIT.ok
+}
+
+async function reportPartial(io: DataIo, pruner: ImportPruner, options: ImportOptions): Promise<void> {
+  const revert = pruner.revertCommand(options)
+  if (revert === undefined) return
+  if (options.json !== true) await write(io.stdout, `${pruner.lines().join('\n')}\n`)
+  await warn(io, options, `the prefix is only partly updated. ${UNDO} ${revert}`)
 }
 
 function prunedPrefixOf({ prune, key64 }: ImportOptions): KeyString | undefined {
