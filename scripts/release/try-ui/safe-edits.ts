@@ -1,5 +1,6 @@
 // Steps that check that an edit changes nothing but what the user changed: lifetimes, content types and line endings.
 import assert from 'node:assert/strict'
+import type { Route } from 'playwright-core'
 import { until } from '../../../test/support/real-cluster.ts'
 import type { Steps, UiSession } from './session.ts'
 
@@ -155,15 +156,12 @@ export const SAFE_EDITS: Steps = {
     await client.put('safe/typed', 'a')
     await openKey(session, 'safe/typed')
     await session.type('1')
-    await page.route(
-      /\/v1\/kv64\/.*lease=keep/,
-      async (route) => {
-        await page.keyboard.type('2')
-        await route.continue()
-      },
-      { times: 1 },
-    )
+    const held: Route[] = []
+    await page.route(/lease=keep/, (route) => void held.push(route), { times: 1 })
     await page.keyboard.press('Control+s')
+    await until('the write is sent', async () => held.length > 0)
+    await page.keyboard.type('2')
+    await held[0]!.continue()
     await session.sees('version 2')
     assert.equal(await session.value('safe/typed'), '1a')
     await page.keyboard.press('Control+s')
@@ -177,8 +175,9 @@ export const SAFE_EDITS: Steps = {
     const { page } = session
     await session.open('#/locks/')
     await page.getByRole('link', { name: 'safe/ttl' }).waitFor()
-    // From another view, from another key, and to the key that is already open.
-    for (const key of ['safe/typed', 'safe/crlf', 'safe/crlf']) {
+    // From another view, from another key, to the key that is already open, and from the form for a new key.
+    for (const [nth, key] of ['safe/typed', 'safe/crlf', 'safe/crlf', 'safe/crlf'].entries()) {
+      if (nth === 3) await session.button('New key').click()
       await page.keyboard.press('Control+k')
       await page.keyboard.type(key)
       await page.keyboard.press('Enter')

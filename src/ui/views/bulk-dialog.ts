@@ -175,7 +175,7 @@ function Preview({ plan, isTooLarge }: { plan: BulkPlan; isTooLarge: boolean }) 
       ${names}
       <p class="strip warning" role="alert">
         ${`One transaction can ${action.toLowerCase()} at most ${limit}, so the web UI changes nothing.`}
-        <a href=${`${BASE_URL}/ui/moving-data.txt`} target="_blank">Use the safe procedure in moving-data.md</a>
+        <a href=${`${BASE_URL}/ui/moving-data.txt`} target="_blank">How to handle a large folder (moving-data.md)</a>
       </p>
     `
   }

@@ -231,7 +231,7 @@ export class KeySession {
    */
   async #saved(key: UiKey, value: Bytes, revision: number): Promise<void> {
     const { shown } = this.state.value
-    const current = this.handle?.bytes() ?? value
+    const current = (open.has(this) ? this.handle?.bytes() : undefined) ?? value
     const isEdited = current.length !== value.length || current.some((byte, at) => byte !== value[at])
     if (shown?.entry === undefined || shown.draft !== undefined) {
       if (isEdited) this.#keepDraft(key, revision)

@@ -2,7 +2,7 @@
 import type { ComponentChild } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
-import { focusEditor } from '../components/editor.ts'
+import { focusEditor, keyToFocus } from '../components/editor.ts'
 import { clock } from '../components/clock.ts'
 import { html } from '../components/html.ts'
 import { Icon, IconButton } from '../components/icons.ts'
@@ -70,6 +70,11 @@ export function Keys() {
   useLinks()
   useInitialFolder()
   useEffect(() => setText(''), [prefix])
+  // A key that is opened by a jump or a link replaces the form for a new key.
+  const wanted = useObservable(keyToFocus)
+  useEffect(() => {
+    if (key !== undefined) create(undefined)
+  }, [key, wanted])
   const folder = folderOf(prefix)
   const show = (next: UiKey | undefined): void => {
     create(undefined)
