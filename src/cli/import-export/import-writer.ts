@@ -35,6 +35,14 @@ export interface WriteRules {
 /** Why an entry that differs from the store was not written. */
 export type ImportSkipReason = 'outside-prefix' | 'existing' | 'lease-without-time' | 'refused'
 
+/** What a write changes in an existing key, besides its value. */
+export interface ImportSideEffects {
+  readonly removesLease?: true
+  readonly changesContentType?: true
+}
+
+type OnKeyWritten = (name: KeyString, effects: ImportSideEffects) => void
+
 export class ImportWriter {
   /** The number of keys written, or that would be written in a dry run. */
   written = 0
@@ -48,6 +56,7 @@ export class ImportWriter {
   readonly rejections: string[] = []
   readonly #client: Client
   readonly #rules: WriteRules
+  readonly #onWritten: OnKeyWritten | undefined
   #batch: Item[] = []
   #batchBytes = 0
   readonly #running = new Set<Promise<void>>()
@@ -59,9 +68,10 @@ export class ImportWriter {
   #gap: { readonly after: KeyString; readonly to: KeyString | undefined } | undefined
   #failure: unknown
 
-  constructor(client: Client, rules: WriteRules) {
+  constructor(client: Client, rules: WriteRules, onWritten?: OnKeyWritten) {
     this.#client = client
     this.#rules = rules
+    this.#onWritten = onWritten
   }
 
   /** Resolves when the writer can accept more entries. Throws the first write failure. */
@@ -147,8 +157,15 @@ export class ImportWriter {
     const isBelow = (to: KeyString | undefined): boolean => to === undefined || last.name < to
     let to = this.#gap?.to
     if (this.#gap === undefined || first.name <= this.#gap.after || !isBelow(to)) {
-      const { entries } = await this.#client.page({ from: first.key, limit: 1, keysOnly: true, timeoutMs, signal })
-      to = entries[0] && keyString(entries[0].key)
+      try {
+        const { entries } = await this.#client.page({ from: first.key, limit: 1, keysOnly: true, timeoutMs, signal })
+        to = entries[0] && keyString(entries[0].key)
+      } catch (error) {
+        // An account that is limited to a prefix may not read this open range, so each key is compared instead.
+        if (!(error instanceof ClientError) || error.code !== 'PERMISSION_DENIED') throw error
+        this.#isFresh = false
+        return false
+      }
     }
     this.#isFresh &&= isBelow(to)
     this.#gap = { after: last.name, to }
@@ -166,10 +183,13 @@ export class ImportWriter {
       equalBytes(current.value, entry.value) &&
       current.contentType === contentType &&
       (current.lease !== undefined) === (ttlMs !== undefined)
-    if (isEqual) this.equal++
-    else if (!ifAbsent) return item
-    else this.#skip('existing')
-    return undefined
+    if (isEqual) return void this.equal++
+    if (ifAbsent) return this.#skip('existing')
+    const effects: ImportSideEffects = {
+      ...(current.lease !== undefined && ttlMs === undefined && { removesLease: true }),
+      ...(current.contentType !== contentType && { changesContentType: true }),
+    }
+    return { ...item, effects }
   }
 
   /** With --if-absent, each key needs its own write, because the condition applies per key. */
@@ -188,15 +208,16 @@ export class ImportWriter {
         .txn()
         .then(...steps)
         .commit({ note, timeoutMs, signal })
-    this.written += items.length
+    this.#count(items)
   }
 
-  async #putIfAbsent({ key, entry, ttlMs }: Item): Promise<void> {
+  async #putIfAbsent(item: Item): Promise<void> {
+    const { key, entry, ttlMs } = item
     const { isDryRun, note, timeoutMs, signal } = this.#rules
     const { value, contentType } = entry
     try {
       if (!isDryRun) await this.#client.put(key, value, { contentType, ttlMs, ifAbsent: true, note, timeoutMs, signal })
-      this.written++
+      this.#count([item])
     } catch (error) {
       // Another client has created the key in the meantime.
       if (!(error instanceof ClientError) || error.code !== 'PRECONDITION_FAILED') throw error
@@ -204,33 +225,18 @@ export class ImportWriter {
     }
   }
 
-  /** Returns undefined if the entry is skipped. */
-  #itemOf(entry: ImportedEntry): Item | undefined {
-    const { prefix, leaseTtlMs } = this.#rules
-    let name = keyFromBytes(typeof entry.key === 'string' ? Buffer.from(entry.key) : entry.key)
-    if (prefix !== undefined) {
-      if (!name.startsWith(prefix.from)) return this.#skip('outside-prefix')
-      name = prefix.to + name.slice(prefix.from.length)
-    }
-    if (entry.damage !== undefined) return this.#reject(name, entry.damage)
-    const ttlMs = entry.ttlMs ?? (entry.hasLease ? leaseTtlMs : undefined)
-    if (entry.hasLease && ttlMs === undefined) return this.#skip('lease-without-time')
-    const key = keyOfString(name)
-    try {
-      const { value, contentType } = entry
-      // A lease that was about to expire is exported with a TTL of 0.
-      const lifetime = ttlMs === undefined ? undefined : Math.max(1, ttlMs)
-      const command = putCommand(key, value, { contentType, ttlMs: lifetime })
-      return { name, key, entry, ttlMs: lifetime, command, bytes: checkCommand(command) }
-    } catch (error) {
-      if (error instanceof ClientError) return this.#reject(name, error.message)
-      throw error
-    }
+  #count(items: readonly Item[]): void {
+    this.written += items.length
+    for (const { name, effects = {} } of items) this.#onWritten?.(name, effects)
   }
 
-  #reject(name: KeyString, why: string): undefined {
-    if (this.rejections.length < REJECTIONS_SHOWN) this.rejections.push(`${shownKey(name)}: ${why}`)
-    return this.#skip('refused')
+  /** Returns undefined if the entry is skipped. */
+  #itemOf(entry: ImportedEntry): Item | undefined {
+    const item = importItemOf(entry, this.#rules)
+    if (!('reason' in item)) return item
+    if (item.reason === 'refused' && this.rejections.length < REJECTIONS_SHOWN)
+      this.rejections.push(`${shownKey(item.name)}: ${item.detail}`)
+    return this.#skip(item.reason)
   }
 
   #skip(why: ImportSkipReason): undefined {
@@ -238,11 +244,42 @@ export class ImportWriter {
   }
 }
 
+interface SkippedEntry {
+  readonly name: KeyString
+  readonly reason: ImportSkipReason
+  readonly detail: string
+}
+
+/** Returns the write for an entry, or the reason why it is skipped whatever the store contains. */
+export function importItemOf(entry: ImportedEntry, { prefix, leaseTtlMs }: WriteRules): Item | SkippedEntry {
+  let name = keyFromBytes(typeof entry.key === 'string' ? Buffer.from(entry.key) : entry.key)
+  if (prefix !== undefined) {
+    if (!name.startsWith(prefix.from))
+      return { name, reason: 'outside-prefix', detail: 'it is outside --prefix or --from-prefix' }
+    name = prefix.to + name.slice(prefix.from.length)
+  }
+  if (entry.damage !== undefined) return { name, reason: 'refused', detail: entry.damage }
+  const ttlMs = entry.ttlMs ?? (entry.hasLease ? leaseTtlMs : undefined)
+  if (entry.hasLease && ttlMs === undefined)
+    return { name, reason: 'lease-without-time', detail: 'its TTL is not in the file (use --lease-ttl)' }
+  const key = keyOfString(name)
+  try {
+    const { value, contentType } = entry
+    // A lease that was about to expire is exported with a TTL of 0.
+    const lifetime = ttlMs === undefined ? undefined : Math.max(1, ttlMs)
+    const command = putCommand(key, value, { contentType, ttlMs: lifetime })
+    return { name, key, entry, ttlMs: lifetime, command, bytes: checkCommand(command) }
+  } catch (error) {
+    if (error instanceof ClientError) return { name, reason: 'refused', detail: error.message }
+    throw error
+  }
+}
+
 const REJECTIONS_SHOWN = 10
 /** Keys in messages are truncated to this many characters. */
 const SHOWN_MAX = 100
 
-function shownKey(name: KeyString): string {
+export function shownKey(name: KeyString): string {
   const shown = displayBytes(keyToBytes(name))
   return shown.length > SHOWN_MAX ? `${shown.slice(0, SHOWN_MAX)}…` : shown
 }
@@ -255,4 +292,5 @@ interface Item {
   readonly ttlMs: number | undefined
   readonly command: PutCommand
   readonly bytes: number
+  readonly effects?: ImportSideEffects
 }

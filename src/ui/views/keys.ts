@@ -2,7 +2,7 @@
 import type { ComponentChild } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
-import { focusEditor } from '../components/editor.ts'
+import { focusEditor, keyToFocus } from '../components/editor.ts'
 import { clock } from '../components/clock.ts'
 import { html } from '../components/html.ts'
 import { Icon, IconButton } from '../components/icons.ts'
@@ -18,6 +18,7 @@ import { age, shortSize } from '../model/format.ts'
 import { readMetadata } from '../api-client/keys.ts'
 import type { KeyListRow } from '../api-client/listing.ts'
 import { nodeNow } from '../api-client/request.ts'
+import { BulkMenu } from './bulk-dialog.ts'
 import { useListing, type KeyListing } from './key-listing.ts'
 import { FolderHistory } from './folder-history.ts'
 import { KeyPanel } from './key-panel.ts'
@@ -69,6 +70,11 @@ export function Keys() {
   useLinks()
   useInitialFolder()
   useEffect(() => setText(''), [prefix])
+  // A key that is opened by a jump or a link replaces the form for a new key.
+  const wanted = useObservable(keyToFocus)
+  useEffect(() => {
+    if (key !== undefined) create(undefined)
+  }, [key, wanted])
   const folder = folderOf(prefix)
   const show = (next: UiKey | undefined): void => {
     create(undefined)
@@ -202,7 +208,7 @@ interface ToolsProps {
   readonly onCreate: () => void
 }
 
-/** The toolbar: the prefix input, the search box, and the history and create buttons. */
+/** The toolbar: the prefix input, the search box, and the actions on the folder. */
 function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
   const { key, isHistory } = useObservable(route)
   const isOpen = isHistory === true && key === undefined
@@ -236,6 +242,7 @@ function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
         onClick=${() => navigate({ view: 'keys', prefix, isHistory: !isOpen })}
       />
       <${IconButton} icon="plus" label="New key" onClick=${onCreate} />
+      ${prefix.endsWith('/') && html`<${BulkMenu} source=${{ name: prefix, isKey: false }} />`}
     </div>
   `
 }
