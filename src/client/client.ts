@@ -747,6 +747,8 @@ export class Client {
   async shutdown(options: ShutdownOptions = {}): Promise<boolean> {
     checkOptions(options, ALLOWED.shutdown)
     const { graceMs = GRACE_MS_DEFAULT } = options
+    // Closing on its own would fail the parent's jobs that use this client.
+    if (this.#parent !== undefined) this.#shutdown ??= this.#parent.#shutdown
     return (this.#shutdown ??= this.#drainAndClose(graceMs))
   }
 

@@ -175,13 +175,17 @@ describe.for([{}, { graceMs: 1_000 }])('a leader with %j', (options) => {
     expect((await other.election('e').leader())?.token).toBe(returns ? undefined : fence.token)
   })
 
-  test('whose function returns on its signal does not wait for withLock', async () => {
+  test.for(['main', 'orders'])('whose function returns on its signal waits for withLock in %s', async (store) => {
     const { cluster, client, other } = await start()
-    await leading(client, ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve)), options)
-    await paused(client, 'job')
-    void client.shutdown()
-    await cluster.settled()
-    expect(await other.election('e').leader()).toBeUndefined()
+    await cluster.createStore('orders')
+    const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve))
+    const fence = await leading(client, untilAborted, options)
+    const worker = store === 'main' ? client : await client.store(store)
+    const job = await paused(worker, 'job', () => client.put('k', 'x', { fence }))
+    const shutdown = client.shutdown()
+    await cluster.advance('3s')
+    job.resume()
+    expect([await shutdown, await other.count(), await other.election('e').leader()]).toEqual([true, 1, undefined])
   })
 
   test('resigns if its function fails', async () => {
@@ -258,6 +262,17 @@ test('a function can use the clients of all stores, including one that it opens'
   await job.result
   expect([await other.count(), await (await other.store('orders')).count()]).toEqual([1, 1])
   await expect(orders.get('k')).rejects.toMatchObject(CLOSED)
+})
+
+test("the shutdown of a store's client joins that of its parent", async () => {
+  const { cluster, client } = await start()
+  await cluster.createStore('orders')
+  const orders = await client.store('orders')
+  const job = await paused(client, 'job', () => orders.put('k', 'x'))
+  const shutdowns = Promise.all([client.shutdown(), orders.shutdown()])
+  await cluster.advance('1s')
+  job.resume()
+  expect([await shutdowns, (await job.result).created]).toEqual([[true, true], true])
 })
 
 test("the shutdown of a store's client leaves its parent open", async () => {

@@ -105,27 +105,27 @@ export class Candidacy implements AsyncDisposable {
       isRunning = true
       const onReturn = (hasFailed: boolean): void => {
         isRunning = false
-        if (hasFailed) lease.abandon('the function of the leader failed')
+        const isShuttingDown = drain.hasBegun && stop.signal.aborted
+        if (hasFailed && !isShuttingDown) lease.abandon('the function of the leader failed')
       }
       const call = this.#work(leadership, work).then(onReturn)
       this.#calls.add(call)
       drain.track(call)
       void call.then(() => this.#calls.delete(call))
       await stopped
-      // A function that returned before it was signalled has left its work to others, such as `withLock` functions.
-      const hasDelegated = !isRunning
       // The lease is still being renewed, so nobody else is elected meanwhile.
       if (graceMs > 0 && !lease.signal.aborted) await this.#awaitReturn(graceMs, lease.signal)
       if (drain.hasBegun && !lease.signal.aborted) {
-        await waitFor(context, hasDelegated ? drain.whenUnlocked() : call, undefined, lease.signal)
-        isRunning ||= hasDelegated && lease.signal.aborted
+        // Any `withLock` function may be work of the leader, and use the leadership as its fence.
+        const finished = call.then(() => drain.whenUnlocked()).then(() => true)
+        isRunning = (await waitFor(context, finished, undefined, lease.signal)) === undefined
       } else if (graceMs > 0 && !lease.signal.aborted && this.#calls.size > 0)
         supervisor.report(`${this.#subject} resigns, although its function is still running`)
     }
     this.#stoppedAtMs = clock.now()
     lease.abandon(CLOSED)
     for (const end of unlisten) end()
-    // A shutdown never hands over while the function is running. The leadership expires instead.
+    // A shutdown never hands over while the leader's work is running. The leadership expires instead.
     if (drain.hasBegun && isRunning) throw lease.signal.reason
     // The entry may have outlived the client's trust in it, and would delay the next leader by its TTL.
     const failure = await detached(() => discardLease(this.#core, lease, supervisor.timeoutMs))

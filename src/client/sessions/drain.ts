@@ -42,6 +42,7 @@ export class Drain {
   readonly #objects = new Map<Stoppable, LockedCall | undefined>()
   readonly #locked = new Set<Promise<unknown>>()
   readonly #listeners = new Set<() => void>()
+  #family: () => readonly Drain[] = () => [this]
 
   get hasBegun(): boolean {
     return this.#phase !== 'open'
@@ -72,9 +73,10 @@ export class Drain {
     this.track(call)
   }
 
-  /** Resolves when the current calls of `withLock` have settled. */
-  whenUnlocked(): Promise<unknown> {
-    return Promise.allSettled(this.#locked)
+  /** Resolves when none of the clients that shut down together has a call of `withLock` left. */
+  async whenUnlocked(): Promise<void> {
+    const calls = this.#family().flatMap((drain) => [...drain.#locked])
+    if (calls.length > 0) await Promise.allSettled(calls).then(() => this.whenUnlocked())
   }
 
   /** Pair it with `endWrite`. `continues` marks a step of a call that was admitted earlier. */
@@ -105,6 +107,7 @@ export class Drain {
   /** Makes the client of a store, opened during a shutdown, a part of it. */
   follow(parent: Drain): void {
     this.#phase = parent.#phase
+    if (parent.hasBegun) this.#family = parent.#family
     for (const listener of parent.#listeners) this.#listeners.add(listener)
   }
 
@@ -130,6 +133,7 @@ export class Drain {
       const timer = clock.after(graceMs, () => end(false))
       for (const drain of family()) {
         if (drain.#phase === 'open') drain.#phase = 'draining'
+        drain.#family = family
         drain.#listeners.add(check)
       }
       check()
