@@ -217,20 +217,18 @@ async function frozen(): Promise<void> {
   }
 }
 
-/** Also stops the application while a request on a keep-alive connection is in progress. */
+/** Also stops the application while it streams a response on a keep-alive connection. */
 async function fastify(): Promise<void> {
   const app = new Application('fastify')
   await restarted(app)
   await reset()
-  const slow =
-    "app.get('/slow', () => client.put('trial/busy', '').then(() => new Promise((end) => setTimeout(end, 1000, 'ok'))))"
-  app.write('main.js', readFileSync(app.path('main.js'), 'utf8').replace('let isStopping', `${slow}\n$&`))
+  const slow = "app.get('/slow', (_, { raw }) => void (raw.write('o'), setTimeout(() => raw.end('k'), 1000)))"
+  app.write('main.js', readFileSync(app.path('main.js'), 'utf8').replace("app.addHook('preClose'", `${slow}\n$&`))
   const child = app.start(['main.js'])
   await leads(0)
-  const response = fetch(`http://localhost:${port}/slow`)
-  await until('the request has started', () => client.get('trial/busy'))
+  const body = (await fetch(`http://localhost:${port}/slow`)).text()
   await stopsGracefully(child, 0)
-  assert.equal((await response).headers.get('connection'), 'close')
+  assert.equal(await body, 'ok')
 }
 
 const TRIALS = {
