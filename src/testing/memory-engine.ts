@@ -2,6 +2,7 @@
 // completes its write, so a simulated crash loses only the write in progress.
 import { assert, present } from '../lib/assert.ts'
 import type {
+  CompactedSlice,
   Engine,
   EngineBatch,
   EngineRow,
@@ -132,10 +133,16 @@ export class MemoryEngine implements Engine {
     }
   }
 
-  async approximateSize(): Promise<number> {
+  /** Deleted rows take no space here, so no range has anything to free. */
+  async approximateSize(range?: EngineRange): Promise<number> {
+    if (range !== undefined) return 0
     let size = 0
     for (const [key, value] of this.#contents.values) size += key.length + value.length
     return size
+  }
+
+  async compactSlice(): Promise<CompactedSlice> {
+    return { bytes: 0, rest: undefined }
   }
 
   async flushMemtable(): Promise<void> {

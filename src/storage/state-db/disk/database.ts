@@ -4,6 +4,7 @@ import { present } from '../../../lib/assert.ts'
 import { InFlightCalls } from './in-flight-calls.ts'
 import {
   keyAfter,
+  type CompactedSlice,
   type Engine,
   type EngineBatch,
   type EngineRow,
@@ -57,8 +58,16 @@ export class Database implements Omit<Engine, 'close'> {
     }
   }
 
-  async approximateSize(): Promise<number> {
-    return await this.#engine.approximateSize()
+  async approximateSize(range?: EngineRange): Promise<number> {
+    return await this.#engine.approximateSize(range)
+  }
+
+  /**
+   * The whole slice counts as one write for the read fence. LevelDB flushes its memtable at an unknown time during the
+   * call, and a write before that time would reach a file while older reads are still in progress.
+   */
+  async compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
+    return await this.#fence.write(() => this.#engine.compactSlice(range, onProgress))
   }
 
   /** Counts as a write for the read fence, because LevelDB writes its memtable to a file. */

@@ -11,14 +11,20 @@ export class EngineLimiter extends ConcurrencyLimiter {
   #started = 0
   /** The numbers of the running calls, oldest first. */
   readonly #running: number[] = []
+  #progress = 0
 
   constructor() {
     super(ENGINE_CALLS_MAX)
   }
 
-  /** The number of the oldest running call. It stays the same while that call hangs. */
+  /** A number that identifies the oldest running call and its progress. It stays the same while that call hangs. */
   get oldestCall(): number | undefined {
-    return this.#running[0]
+    return this.#running.length === 0 ? undefined : this.#running[0]! + this.#progress
+  }
+
+  /** Reports that a call with many disk operations has advanced, so that it is not mistaken for a hung disk. */
+  noteProgress(): void {
+    this.#progress++
   }
 
   override run<T>(work: () => Promise<T>): Promise<T> {

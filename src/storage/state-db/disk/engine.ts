@@ -40,6 +40,13 @@ export const bytesOfRows = (rows: readonly (readonly [Buffer | string, Buffer])[
 export const isLastChunk = (rows: readonly EngineRow[], rowsMax: number): boolean =>
   rows.length < rowsMax && bytesOfRows(rows) < ROWS_BYTES
 
+export interface CompactedSlice {
+  /** The size of the slice on disk before it was compacted. */
+  readonly bytes: number
+  /** The part of the range that remains to be compacted, if any. */
+  readonly rest: EngineRange | undefined
+}
+
 /**
  * An ordered map of bytes, without snapshots: each call is short and observes one point in time between its start and
  * its end (read-fence.ts explains why). For a consistent view of everything, copy the state with
@@ -57,8 +64,16 @@ export interface Engine {
    * for records, which are partitioned, it is shorter only if the range has no more rows or if it exceeds `ROWS_BYTES`.
    */
   rows(range: EngineRange, rowsMax: number): Promise<readonly EngineRow[]>
-  /** A cheap estimate of the bytes on disk. */
-  approximateSize(): Promise<number>
+  /**
+   * A cheap estimate of the bytes on disk. A range must lie in one database. Its size includes the deleted rows that
+   * `compactSlice` would free, but not the latest writes.
+   */
+  approximateSize(range?: EngineRange): Promise<number>
+  /**
+   * Frees the space of deleted rows in the first few megabytes of a range. It counts as a write, and calls `onProgress`
+   * while the disk responds. It rejects without any effect if the disk has too little free space.
+   */
+  compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice>
   /** Frees the memtable of a database that will receive few further writes. */
   flushMemtable(): Promise<void>
   /** Must not be called while other calls are in progress. */

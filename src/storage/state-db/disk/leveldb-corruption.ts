@@ -16,7 +16,7 @@ export async function withCorruptFile(where: string, error: unknown): Promise<un
 
 async function findCorruptTable(where: string): Promise<string | undefined> {
   const { tables } = await readVersion(where)
-  for (const [name, size] of tables) {
+  for (const [name, { bytes: size }] of tables) {
     const stat = await fs.stat(`${where}/${name}`).catch(() => undefined)
     if (stat === undefined) return `${name} is missing`
     if (stat.size !== size) return `${name} has ${stat.size} bytes instead of ${size}`

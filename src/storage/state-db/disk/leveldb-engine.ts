@@ -11,6 +11,7 @@ import { isFileFault, SET_ASIDE } from './distrust.ts'
 import {
   bytesOfRows,
   ROWS_BYTES,
+  type CompactedSlice,
   type Engine,
   type EngineBatch,
   type EngineRow,
@@ -24,6 +25,7 @@ import { copyDatabase, copyRepaired } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { currentManifest } from './leveldb-manifest.ts'
+import { SliceCompactor } from './leveldb-slices.ts'
 import { FIRST_PARTITION, PartitionedEngine, type PartitionStore } from './partitioned-engine.ts'
 import { ReopeningEngine } from './reopening-engine.ts'
 import { hasTornManifest } from './torn-manifest.ts'
@@ -149,10 +151,12 @@ class LevelDbEngine implements Engine {
   readonly #db: Database
   readonly #where: string
   readonly #onClose: (() => void) | undefined
+  readonly #slices: SliceCompactor
   #logBytes = 0
 
-  constructor(db: Database, where: string, onClose: (() => void) | undefined) {
+  constructor(db: Database, where: string, maxFileSize: number, onClose: (() => void) | undefined) {
     this.#db = db
+    this.#slices = new SliceCompactor(db, maxFileSize)
     this.#onClose = onClose
     this.#where = where
   }
@@ -208,11 +212,16 @@ class LevelDbEngine implements Engine {
     }
   }
 
-  async approximateSize(): Promise<number> {
+  async approximateSize(range?: EngineRange): Promise<number> {
+    if (range !== undefined) return await this.#db.approximateSize(range.gte, range.lt)
     // LevelDB counts only its tables, but recent writes are in its log. The previous size is kept if a log has just
     // been deleted or no file descriptor is free, because a statistic must not stop the node.
     this.#logBytes = await logBytesIn(this.#db.location).catch(() => this.#logBytes)
     return this.#logBytes + (await this.#db.approximateSize(Buffer.of(0), Buffer.of(255)))
+  }
+
+  async compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
+    return await this.#slices.compact(range, await logBytesIn(this.#db.location), onProgress)
   }
 
   /** Compacting an empty key range only flushes the memtable. */
@@ -462,7 +471,7 @@ export async function openDatabase(
     if (mode === 'existing') await releaseLogs(where)
     throw await openError(where, error)
   }
-  return new LevelDbEngine(db, where, onOpen?.(where))
+  return new LevelDbEngine(db, where, options.maxFileSize, onOpen?.(where))
 }
 
 export async function removeFolder(path: string): Promise<void> {

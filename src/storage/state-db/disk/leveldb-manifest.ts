@@ -4,12 +4,19 @@
 import { promises as fs } from 'node:fs'
 import { ByteReader } from '../../../lib/bytes.ts'
 
+export interface SsTable {
+  readonly level: number
+  readonly bytes: number
+  /** The greatest key, with one character per byte. */
+  readonly lastKey: string
+}
+
 export interface ManifestVersion {
   /** The manifest's file name. `edits` is its content. */
   readonly manifest: string
   readonly edits: Buffer
-  /** Maps SSTable names to their sizes in bytes. */
-  readonly tables: ReadonlyMap<string, number>
+  /** The SSTables by file name. */
+  readonly tables: ReadonlyMap<string, SsTable>
   /** The oldest log that the tables do not include. */
   readonly logNumber: number
   /** The next opening gives this number to its manifest. */
@@ -17,7 +24,7 @@ export interface ManifestVersion {
 }
 
 interface ManifestFiles {
-  readonly tables: Map<string, number>
+  readonly tables: Map<string, SsTable>
   logNumber: number
   nextFile: number
 }
@@ -49,7 +56,7 @@ export class ManifestReader {
   }
 
   /** Returns the SSTables of the latest version. The next call updates the same map. */
-  async readTables(): Promise<ReadonlyMap<string, number>> {
+  async readTables(): Promise<ReadonlyMap<string, SsTable>> {
     const { size } = await fs.stat(this.#path)
     if (size <= this.#offset) return this.#files.tables
     const file = await fs.open(this.#path)
@@ -99,6 +106,9 @@ export function* logRecords(
   }
 }
 
+/** LevelDB appends a sequence number and a type to each key. */
+const KEY_TRAILER_BYTES = 8
+
 const TAG = {
   comparator: 1,
   log: 2,
@@ -140,11 +150,12 @@ function readChange(reader: ByteReader, files: ManifestFiles): void {
     case TAG.removed:
       reader.varint()
       return void files.tables.delete(fileName(reader.varint(), 'ldb'))
-    case TAG.added:
-      reader.varint()
-      files.tables.set(fileName(reader.varint(), 'ldb'), reader.varint())
+    case TAG.added: {
+      const [level, number, bytes] = [reader.varint(), reader.varint(), reader.varint()]
       skip()
-      return skip()
+      const lastKey = reader.latin1(reader.varint()).slice(0, -KEY_TRAILER_BYTES)
+      return void files.tables.set(fileName(number, 'ldb'), { level, bytes, lastKey })
+    }
     default:
       throw new Error(`the manifest has the unknown tag ${tag}`)
   }

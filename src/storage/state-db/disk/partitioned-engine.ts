@@ -9,6 +9,7 @@ import { assert } from '../../../lib/assert.ts'
 import type { Revision } from '../../../kv/types.ts'
 import { Database } from './database.ts'
 import type {
+  CompactedSlice,
   Engine,
   EngineBatch,
   EngineRow,
@@ -272,12 +273,24 @@ export class PartitionedEngine implements StateEngine {
     await rewriting
   }
 
-  async approximateSize(): Promise<number> {
-    const { databases } = this.#layout
+  async approximateSize(range?: EngineRange): Promise<number> {
+    const databases = range === undefined ? this.#layout.databases : [this.#layout.of(range.gte)]
     return await using(databases, async () => {
       let size = 0
-      for (const database of databases) size += await database.approximateSize()
+      for (const database of databases) size += await database.approximateSize(range)
       return size
+    })
+  }
+
+  /** It excludes copies as well as writes, because a copy starts again whenever the files of a database change. */
+  async compactSlice({ gte, lt }: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
+    return await this.withoutWrites(async () => {
+      const layout = this.#layout
+      const database = layout.of(gte)
+      const next = isRecordKey(gte) ? layout.next(layout.partitionOf(gte))?.firstKey : undefined
+      const end = next === undefined || Buffer.compare(lt, next) <= 0 ? lt : next
+      const { bytes, rest } = await using([database], () => database.compactSlice({ gte, lt: end }, onProgress))
+      return { bytes, rest: rest === undefined && end === lt ? undefined : { gte: rest?.gte ?? end, lt } }
     })
   }
 

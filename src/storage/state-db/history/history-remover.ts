@@ -15,6 +15,7 @@ import type { Clock, Timer } from '../../../node/ports.ts'
 import { BackgroundThrottle } from '../../background-throttle.ts'
 import { HistoryWalk, type WalkBounds, type WalkOptions } from './history-walk.ts'
 import { PartitionMeter, type PartitionLimits } from './partition-rule.ts'
+import { SpaceReclaimer, type ReclaimerOptions } from './space-reclaimer.ts'
 import type { TrustedMeta } from '../disk/stored-state.ts'
 import { VersionSweep, type SweepOptions } from './version-sweep.ts'
 import type { Generation } from '../table/table.ts'
@@ -30,7 +31,7 @@ const PORTION_SHARE = 1 / 4
 /** A smaller backlog of removable revisions is deleted after this delay. */
 const SMALL_PORTION_DELAY_MS = 60_000
 
-export interface HistoryRemoverOptions extends WalkOptions, SweepOptions {
+export interface HistoryRemoverOptions extends WalkOptions, SweepOptions, ReclaimerOptions {
   readonly clock: Clock
   /** No slice starts while the write-behind table is more than half full. */
   readonly limits: { readonly tableBytesMax: number; readonly partitions: PartitionLimits }
@@ -56,6 +57,7 @@ export class HistoryRemover {
   readonly #throttle: BackgroundThrottle
   readonly #meter: PartitionMeter
   readonly #sweep: VersionSweep
+  readonly #reclaimer: SpaceReclaimer
 
   constructor(options: HistoryRemoverOptions) {
     this.#options = options
@@ -64,6 +66,7 @@ export class HistoryRemover {
     this.#sweep = new VersionSweep(options, options.stored.sweptBelow)
     this.#throttle = new BackgroundThrottle(options.clock, PAUSE_FACTOR)
     this.#meter = new PartitionMeter(options.limits.partitions)
+    this.#reclaimer = new SpaceReclaimer(options)
   }
 
   removeBelow(compactRevision: Revision): void {
@@ -94,12 +97,13 @@ export class HistoryRemover {
   }
 
   /** Called when a batch is on disk. */
-  written({ removal }: Generation): void {
+  written({ removal, records }: Generation): void {
     if (removal.sweptBelow !== undefined) this.#isSweeping = false
     if (removal.progress !== undefined) {
       this.#dropped = removal.progress
       this.#options.engine.dropPartitionsBelow(removal.progress).catch(this.#options.onFailure)
     }
+    this.#reclaimer.written(removal, records?.bytes ?? 0)
     this.#wake()
   }
 
@@ -129,7 +133,7 @@ export class HistoryRemover {
   async stop(): Promise<void> {
     this.#throttle.stop()
     this.#smallPortionTimer?.cancel()
-    await this.#running
+    await Promise.all([this.#running, this.#reclaimer.stop()])
   }
 
   #removeSmallPortion(): void {

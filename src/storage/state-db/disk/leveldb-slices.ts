@@ -1,0 +1,68 @@
+// Compacts a LevelDB database in slices of a few SSTables. A manual compaction cannot be interrupted, and a full disk
+// would make it fail the database, so each slice is small and starts only if it fits.
+import { promises as fs, unwatchFile, watchFile } from 'node:fs'
+import type { ClassicLevel } from 'classic-level'
+import { nodeFileSystem } from '../../node-file-system.ts'
+import { keyAfter, type CompactedSlice, type EngineRange } from './engine.ts'
+import { currentManifest, ManifestReader, type SsTable } from './leveldb-manifest.ts'
+
+const MiB = 1024 * 1024
+
+// These three are multiples of the size of an SSTable.
+const SLICE_TABLES = 4
+/** LevelDB lets a file overlap ten files of the next level, which can extend a slice at both ends. */
+const OVERLAP_TABLES = 20
+/** Left free for the Raft log and for the compactions of other databases. */
+const SPARE_TABLES = 16
+
+const PROGRESS_EVERY_MS = 500
+
+type NamedTable = readonly [name: string, table: SsTable]
+
+const bytesOf = (tables: readonly NamedTable[]): number => tables.reduce((sum, [, { bytes }]) => sum + bytes, 0)
+
+export class SliceCompactor {
+  readonly #db: ClassicLevel<Buffer, Buffer>
+  readonly #tableBytes: number
+  #manifest: ManifestReader | undefined
+
+  constructor(db: ClassicLevel<Buffer, Buffer>, tableBytes: number) {
+    this.#db = db
+    this.#tableBytes = tableBytes
+  }
+
+  /** Implements `Engine.compactSlice`. `logBytes` is the size of the writes that are in no SSTable yet. */
+  async compact({ gte, lt }: EngineRange, logBytes: number, onProgress: () => void): Promise<CompactedSlice> {
+    const where = this.#db.location
+    this.#manifest ??= new ManifestReader(`${where}/${await currentManifest(where)}`)
+    const tables = [...(await this.#manifest.readTables())]
+    const [from, to] = [gte.toString('latin1'), lt.toString('latin1')]
+    const within = tables.filter(([, { lastKey }]) => lastKey >= from && lastKey < to)
+    within.sort(([, a], [, b]) => (a.lastKey < b.lastKey ? -1 : 1))
+    const slice: NamedTable[] = []
+    for (const table of within) if (bytesOf(slice) < SLICE_TABLES * this.#tableBytes) slice.push(table)
+    const last = slice.length < within.length ? Buffer.from(slice.at(-1)![1].lastKey, 'latin1') : undefined
+    await this.#checkSpace(tables, slice, logBytes)
+    // Each file that LevelDB creates or deletes changes the directory.
+    watchFile(where, { interval: PROGRESS_EVERY_MS }, onProgress)
+    await this.#db.compactRange(gte, last ?? lt).finally(() => unwatchFile(where, onProgress))
+    return { bytes: bytesOf(slice), rest: last && { gte: keyAfter(last), lt } }
+  }
+
+  /** LevelDB compacts one level at a time, and deletes the inputs of each step only after it has written the outputs. */
+  async #checkSpace(tables: readonly NamedTable[], slice: readonly NamedTable[], logBytes: number): Promise<void> {
+    const where = this.#db.location
+    const firstStep = logBytes + bytesOf(tables.filter(([, { level }]) => level <= 1))
+    const laterStep = bytesOf(slice) + OVERLAP_TABLES * this.#tableBytes
+    // A snapshot or a scrub keeps the inputs through hard links, so the slices can add up to a second database.
+    const files = await Promise.allSettled(slice.map(([name]) => fs.stat(`${where}/${name}`)))
+    const isLinked = files.some((file) => file.status === 'fulfilled' && file.value.nlink > 1)
+    const needed = Math.max(firstStep, laterStep) + SPARE_TABLES * this.#tableBytes + (isLinked ? bytesOf(tables) : 0)
+    const free = await nodeFileSystem.freeBytes(where)
+    if (free >= needed) return
+    throw new Error(
+      `compacting ${where} needs ${Math.ceil(needed / MiB)} MiB of free disk space, but there are ${Math.floor(free / MiB)} MiB. ` +
+        `Free up space or enlarge the disk${isLinked ? ', or wait until the snapshot, backup or scrub has finished' : ''}`,
+    )
+  }
+}
