@@ -1,9 +1,8 @@
 // Frees the disk space of removed history. LevelDB compacts each level in key order, and new records keep it busy at
 // the end of the keyspace, so the deletions of old records would never meet them. A pass therefore compacts the removed
 // revisions in throttled slices, once enough of them is garbage (src/storage/state-db/history/README.md#disk-space).
-import { HISTORY_VERSION } from '../../../api/cluster-version.ts'
 import { messageOf } from '../../../lib/errors.ts'
-import type { KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
+import type { Revision, RevisionId } from '../../../kv/types.ts'
 import type { Clock, Logger } from '../../../node/ports.ts'
 import { BackgroundThrottle } from '../../background-throttle.ts'
 import { keyAfter, type CompactedSlice, type EngineRange, type StateEngine } from '../disk/engine.ts'
@@ -35,8 +34,7 @@ export interface ReclaimerOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly limits: { readonly partitions: PartitionLimits }
-  readonly stored: Pick<TrustedMeta, 'historyProgress' | 'sweptBelow'>
-  readonly meta: () => KvMeta
+  readonly stored: Pick<TrustedMeta, 'historyProgress'>
   /** Called after each slice, unless the reclaimer has been stopped. */
   readonly onReclaimed: () => void
   readonly onFailure: (error: unknown) => void
@@ -46,9 +44,8 @@ export class SpaceReclaimer {
   readonly #options: ReclaimerOptions
   readonly #throttle: BackgroundThrottle
   #progress: Revision
-  #sweptBelow: Revision
-  /** True if an explicit compaction has been swept since the last pass began. */
-  #isRequested = false
+  /** The revision of an explicit compaction that has been swept since the last pass began. */
+  #requestedBelow: Revision | undefined
   /** True if records have been removed since the garbage was last estimated. */
   #isOutdated: boolean
   /** Deleted records whose size is still unknown. Each stands for `count` records. */
@@ -65,7 +62,6 @@ export class SpaceReclaimer {
     this.#options = options
     this.#throttle = new BackgroundThrottle(options.clock, PAUSE_FACTOR)
     this.#progress = options.stored.historyProgress
-    this.#sweptBelow = options.stored.sweptBelow
     this.#isOutdated = this.#progress > 0
     this.#wake()
   }
@@ -76,12 +72,7 @@ export class SpaceReclaimer {
     const count = Math.ceil(records.length / SAMPLES_PER_BATCH)
     for (let nth = 0; nth < records.length; nth += count) this.#samples.push({ at: records[nth]!, count })
     this.#progress = progress ?? this.#progress
-    if (sweptBelow !== undefined) {
-      // Without retained versions, automatic compactions are swept too. They discard only a small part of the history.
-      const { clusterVersion, revision } = this.#options.meta()
-      this.#isRequested ||= clusterVersion >= HISTORY_VERSION || sweptBelow - this.#sweptBelow > revision - sweptBelow
-      this.#sweptBelow = sweptBelow
-    }
+    this.#requestedBelow = sweptBelow ?? this.#requestedBelow
     this.#isOutdated ||= progress !== undefined || sweptBelow !== undefined
     this.#wake()
   }
@@ -110,11 +101,12 @@ export class SpaceReclaimer {
     // Growth is an upper bound for the garbage among newer records. Only the samples notice that older ones are deleted.
     const garbage = Math.max(this.#deletedBytes, (await this.#sizeOf(removed)) - this.#keptBytes)
     const least = this.#options.limits.partitions.bytesMax * GARBAGE_SHARE.ofPartition
-    const isRequested = this.#isRequested
+    const requestedBelow = this.#requestedBelow
+    const isRequested = requestedBelow !== undefined
     if (!isRequested && garbage < Math.max(least, this.#keptBytes * GARBAGE_SHARE.ofKept)) return
-    this.#isRequested = false
+    this.#requestedBelow = undefined
     this.#deletedBytes = 0
-    await this.#compact(isRequested ? recordsBelow(Math.max(this.#progress, this.#sweptBelow)) : removed)
+    await this.#compact(isRequested ? recordsBelow(Math.max(this.#progress, requestedBelow)) : removed)
     this.#keptBytes = await this.#sizeOf(removed)
     // LevelDB keeps the main database bounded, so it is compacted only if that adds little to the pass.
     if (isRequested || (await this.#sizeOf(MAIN_DATABASE)) <= garbage) await this.#compact(MAIN_DATABASE)
