@@ -3,7 +3,7 @@
 // to the older release.
 
 /** The highest cluster version that this release supports. All lower versions are supported too. */
-export const CLUSTER_VERSION_MAX = 8
+export const CLUSTER_VERSION_MAX = 9
 
 /** Enables membership changes. */
 export const MEMBERSHIP_VERSION = 3
@@ -68,6 +68,9 @@ export const SAME_VALUE_VERSION = 8
 /** `add` accepts a number that ends in a newline. */
 export const COUNTER_NEWLINE_VERSION = 8
 
+/** Enables the larger space for retained deletions, and the rules that keep queues from using it up. */
+export const DELETION_SHARES_VERSION = 9
+
 /** The features of each version, as shown by `quorate upgrade status`. */
 export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   2: 'the append operation',
@@ -77,4 +80,5 @@ export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   6: 'stores; values of up to 1.5 MiB; purge; reverts of deleted keys after compaction; fencing with elections; separate limits for locks and keys with a TTL',
   7: 'waiters of dead processes expire within one TTL; backups in layout 2',
   8: 'up to 100,000 client sessions; silent waiters are passed over; a new value gets a new lease; counters may end in a newline',
+  9: 'twice the space for retained deletions, of which a queue takes only a share',
 }

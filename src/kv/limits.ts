@@ -59,8 +59,10 @@ export const KV_LIMITS = {
   retainedVersionsMax: 32,
   /** Total size of the retained versions of all keys. */
   retainedBytesMax: 512 * 1_048_576,
-  /** The part of `retainedBytesMax` that deleted keys may use. */
+  /** The part of `retainedBytesMax` that deleted keys may use below cluster version 9. */
   deletionsBytesMax: 64 * 1_048_576,
+  /** That part from cluster version 9. */
+  deletionsBytesMaxV9: 128 * 1_048_576,
   /** Added to the size of each retained version. */
   versionOverheadBytes: 512,
   /** A value is short-lived if it is replaced within this many seconds of cluster time. */

@@ -1,5 +1,6 @@
 // Collects a node's statistics for the metrics endpoint. They are gathered on demand, so nothing here is on a hot path.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
+import { deletionRoomBytes } from '../kv/history/deletion-index.ts'
 import type { ClusterStatus } from '../api/json/status.ts'
 import type { Histogram } from '../lib/histogram.ts'
 import type { ClusterServices } from './cluster/cluster-services.ts'
@@ -31,6 +32,7 @@ export interface NodeStats {
   readonly appliedIndex: number
   readonly revision: number
   readonly compactRevision: number
+  readonly deletionRoomBytes: number | undefined
   readonly keys: number
   readonly leases: number
   readonly sessions: number
@@ -94,6 +96,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
     appliedIndex: applier.appliedIndex,
     revision: meta.revision,
     compactRevision: meta.compactRevision,
+    deletionRoomBytes: deletionRoomBytes(meta),
     keys: meta.liveKeys,
     leases: leaseCount,
     sessions: sessionCount,

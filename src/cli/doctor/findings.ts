@@ -14,6 +14,7 @@ import { certificates } from './checks/certificates.ts'
 import { clocks } from './checks/clocks.ts'
 import { voterChange } from './checks/voter-change.ts'
 import { clusters } from './checks/clusters.ts'
+import { deletions } from './checks/deletions.ts'
 import { disks } from './checks/disks.ts'
 import { incidents } from './checks/incidents.ts'
 import { leadership } from './checks/leadership.ts'
@@ -44,6 +45,7 @@ const CHECKS: readonly DoctorCheck[] = [
   clocks,
   load,
   limits,
+  deletions,
   incidents,
   backups,
   stores,

@@ -15,13 +15,16 @@ export const marksWithoutVersions = (compactRevision: Revision): RetentionMarks 
 })
 
 export class RetentionMarksBuilder {
+  readonly #clusterVersion: number
   #marks: RetentionMarks
   #weight: number
   #lastDeletion: Revision
   /** Created on first use, because most entries delete nothing. */
   #deletions: DeletionIndex | undefined
 
-  constructor(marks: RetentionMarks) {
+  /** `clusterVersion` is the version before the entry. It selects the rules of the deletion index. */
+  constructor(marks: RetentionMarks, clusterVersion: number) {
+    this.#clusterVersion = clusterVersion
     this.#marks = marks
     this.#weight = marks.weight
     this.#lastDeletion = marks.lastDeletion
@@ -45,7 +48,7 @@ export class RetentionMarksBuilder {
   }
 
   get #index(): DeletionIndex {
-    return (this.#deletions ??= new DeletionIndex(this.#marks.deletions))
+    return (this.#deletions ??= new DeletionIndex(this.#clusterVersion, this.#marks.deletions))
   }
 
   /** `last` is the key's previous pointer. `retainsDeletions` is true from cluster version 6. */

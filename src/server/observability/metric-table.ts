@@ -161,6 +161,11 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
     'Revision up to which the history has been compacted.',
     (node) => node.compactRevision,
   ),
+  ofNode(
+    'quorate_deletion_room_bytes',
+    'Size of the deleted keys that can still be retained under a prefix that has none yet.',
+    (node) => node.deletionRoomBytes,
+  ),
   ofNode('quorate_keys', 'Number of keys.', (node) => node.keys),
   ofNode('quorate_leases', 'Number of leases.', (node) => node.leases),
   ofNode('quorate_sessions', 'Number of client sessions.', (node) => node.sessions),
