@@ -91,7 +91,7 @@ async function changedKeys(
   // A single key is always compared, because the record of its deletion may have been compacted.
   const single = singleKeyOf(range)
   if (single !== undefined) return { keys: [{ key: single, mayHaveChildren: false }], rest: undefined }
-  const page = await node.changedKeys({ range: rest, after: includesUnchanged ? 0 : from, limit: KEYS_PER_PAGE })
+  const page = await node.changedKeys({ range: rest, after: from, includesUnchanged, limit: KEYS_PER_PAGE })
   checkDeletions(page, from)
   return page
 }

@@ -2,12 +2,15 @@
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { KeyPointer, KeyRecord } from '../../../src/kv/types.ts'
+import { Prng } from '../../../src/lib/prng.ts'
 import { Cache, type KeyBytes } from '../../../src/storage/state-db/cache/cache.ts'
 import { KeyFilter } from '../../../src/storage/state-db/cache/key-filter.ts'
 import { encodePointer, encodeRecord } from '../../../src/storage/state-db/format/record-codec.ts'
 import type { KnownKey } from '../../../src/storage/state-db/format/known-key.ts'
 import { payloadAt, payloadEnd, StoredPairs } from '../../../src/storage/state-db/format/stored-value.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 
+const EMPTY = Buffer.alloc(0)
 const row = new StoredPairs()
 
 /** The filter is incomplete, so it has no effect. */
@@ -31,6 +34,12 @@ function keyBytes(key: string, revision: number, record: Buffer = Buffer.alloc(0
   const recordAt = row.value.length
   const bytes = Buffer.concat([row.value, record])
   return { bytes, pointerAt: payloadAt(0), pointerEnd: payloadEnd(recordAt), recordAt, recordEnd: bytes.length }
+}
+
+function tombstoneBytes(key: string, revision: number): KeyBytes {
+  encodePointer(row, key, { ...pointerOf(revision), isTombstone: true, createRevision: 0, version: 0 })
+  const bytes = Buffer.from(row.value)
+  return { bytes, pointerAt: payloadAt(0), pointerEnd: payloadEnd(bytes.length), recordAt: 0, recordEnd: 0 }
 }
 
 function storedRecord(key: string, revision: number, value: Buffer): Buffer {
@@ -70,39 +79,80 @@ describe('the cache', () => {
 
   it('returns only the latest data, and stays within its limit', () => {
     fc.assert(
-      fc.property(fc.integer({ min: 0, max: 20_000 }), fc.array(operation, { maxLength: 300 }), (bytesMax, steps) => {
-        const filter = new KeyFilter(64)
-        filter.complete()
-        const cache = new Cache(bytesMax, filter)
-        const latest = new Map<string, { revision: number; value: Buffer | undefined }>()
-        for (const [step, { key, kind, length }] of steps.entries()) {
-          const revision = step + 2
-          const value = Buffer.alloc(length, step)
-          const known = latest.get(key)
-          if (length % 97 === 96 && cache.release()) expect(cache.release()).toBe(false)
-          if (kind === 'put') {
-            put(cache, key, revision, value)
-            latest.set(key, { revision, value })
-          } else if (kind === 'pointer') {
-            cache.set(key, keyBytes(key, revision))
-            latest.set(key, { revision, value })
-          } else if (kind === 'absent') {
-            cache.set(key)
-            latest.delete(key)
-          } else if (kind === 'attach' && known?.value !== undefined) {
-            cache.attach(key, { revision: known.revision, sub: 0 }, storedRecord(key, known.revision, known.value))
-          } else {
-            const found = cache.get(key, kind === 'get')
-            if (found === undefined) continue
-            expect(found.pointer).toEqual(known && pointerOf(known.revision))
-            if (found.record !== undefined) expect(found.record).toEqual(recordOf(key, known!.revision, known!.value!))
-            if (kind === 'look') expect(found.record).toBeUndefined()
+      fc.property(
+        fc.integer({ min: 0, max: 20_000 }),
+        fc.array(operation, { maxLength: 300 }),
+        fc.constantFrom(0, Infinity),
+        (bytesMax, steps, liveKeys) => {
+          const filter = new KeyFilter(64)
+          filter.complete()
+          const cache = new Cache(bytesMax, filter, () => liveKeys)
+          const latest = new Map<string, { revision: number; value: Buffer | undefined }>()
+          for (const [step, { key, kind, length }] of steps.entries()) {
+            const revision = step + 2
+            const value = Buffer.alloc(length, step)
+            const known = latest.get(key)
+            if (length % 97 === 96 && cache.release()) expect(cache.release()).toBe(false)
+            if (kind === 'put') {
+              put(cache, key, revision, value)
+              latest.set(key, { revision, value })
+            } else if (kind === 'pointer') {
+              cache.set(key, keyBytes(key, revision))
+              latest.set(key, { revision, value })
+            } else if (kind === 'absent') {
+              cache.set(key)
+              latest.delete(key)
+            } else if (kind === 'attach' && known?.value !== undefined) {
+              cache.attach(key, { revision: known.revision, sub: 0 }, storedRecord(key, known.revision, known.value))
+            } else {
+              const found = cache.get(key, kind === 'get')
+              if (found === undefined) continue
+              expect(found.pointer).toEqual(known && pointerOf(known.revision))
+              if (found.record !== undefined)
+                expect(found.record).toEqual(recordOf(key, known!.revision, known!.value!))
+              if (kind === 'look') expect(found.record).toBeUndefined()
+            }
+            expect(cache.sizeBytes).toBeLessThanOrEqual(Math.max(bytesMax, 16))
           }
-          expect(cache.sizeBytes).toBeLessThanOrEqual(Math.max(bytesMax, 16))
-        }
-      }),
+        },
+      ),
       { numRuns: 500 },
     )
+  })
+
+  it.each([
+    ['small', 2_000, () => 50],
+    ['mixed', 300, (prng) => prng.pick([10, 10, 500, 2_000])],
+  ])(`keeps %s live values that nobody reads, while other keys come and go (SEED=${SEED})`, (name, count, lengthOf) => {
+    const prng = new Prng(casesOf(`cache/${name}`))
+    const cache = new Cache(2 * 1_048_576, new KeyFilter(64), () => count)
+    const live = new Map<string, Buffer>()
+    const write = (nth, revision) => {
+      live.set(`live/${nth}`, Buffer.alloc(lengthOf(prng), revision))
+      put(cache, `live/${nth}`, revision, live.get(`live/${nth}`)!)
+    }
+    // The first keys form a long run of live entries, and the others are written to a full ring.
+    for (let nth = 0; nth < count / 2; nth++) write(nth, 2)
+    for (let job = 0; job < 20_000; job++) {
+      put(cache, `jobs/${job}`, job + 3, Buffer.alloc(prng.chance(1, 500) ? 100_000 : prng.below(1_000)))
+      cache.set(`jobs/${job}`, prng.chance(1, 2) ? undefined : tombstoneBytes(`jobs/${job}`, job + 3))
+      if (job > 5_000 && job % 5 === 0) write(count / 2 + prng.below(count / 2), job + 3)
+    }
+    expect(cache.get('jobs/0', false)).toBeUndefined()
+    const missing = [...live].filter(([key, value]) => !value.equals(cache.get(key, true)?.record?.value ?? EMPTY))
+    expect(missing.map(([key]) => key)).toEqual([])
+  })
+
+  it('admits records again once the keys that filled it are deleted', () => {
+    let liveKeys = 0
+    const cache = new Cache(100_000, new KeyFilter(64), () => liveKeys)
+    for (; liveKeys < 1_000; liveKeys++) put(cache, `key-${liveKeys}`, 2, Buffer.alloc(200))
+    put(cache, 'a', 3, Buffer.from('a'))
+    expect(cache.get('a', true)?.record).toBeUndefined()
+    while (liveKeys > 0) cache.set(`key-${--liveKeys}`, tombstoneBytes(`key-${liveKeys}`, 4))
+    cache.attach('a', { revision: 3, sub: 0 }, storedRecord('a', 3, Buffer.from('a')))
+    put(cache, 'b', 5, Buffer.from('b'))
+    expect([text(cache.get('a', true)), text(cache.get('b', true))]).toEqual(['a', 'b'])
   })
 
   it('returns copies that stay valid after the ring wraps', () => {

@@ -13,8 +13,12 @@ const ENTRIES_MIN = 4
 const PAGE_OVERHEAD_BYTES = 240
 /** A new page is filled to this share, which leaves room for its pointers to grow. */
 const FILL_SHARE = 7 / 8
-/** A page is sparse if at most this share of its entries are live. */
-const SPARSE_SHARE = 1 / 4
+/** LevelDB steps over a removed row until it has compacted it. That costs about this much of reading a row. */
+const REMOVED_ROW_COST = 1 / 16
+/** Nothing tells when LevelDB has compacted them, so removed rows count for at most this many rows of a page. */
+const REMOVED_ROWS_COST_MAX = 512
+/** A sparse page keeps its newest tombstones, one for this many rows. A read of a recent revision then needs no load. */
+const ROWS_PER_KEPT_TOMBSTONE = 128
 
 const builder = new ListBuilder()
 
@@ -33,6 +37,8 @@ export class IndexPage {
   missingNewest: Revision = 0
   /** An estimate of the keys without an entry, including deleted ones. It affects only costs. */
   missingRows = 0
+  /** An estimate of the deleted ones among them, plus the cost of the rows that were removed since the last load. */
+  missingDeleted = 0
   /** Set by reads and by ascending creations, and cleared by the hand of the eviction clock. */
   isUsed = false
 
@@ -60,19 +66,56 @@ export class IndexPage {
     return this.entries.end > pageBytes && this.entries.count > 2 * ENTRIES_MIN
   }
 
-  /** Drops all entries except the new ones above revision `settled`. A sparse page first drops only its tombstones. */
-  evict(settled: Revision): void {
+  /** The number of missing live keys, or an estimate if it is unknown. */
+  get likelyMissingLive(): number {
+    return Number.isNaN(this.missingLive) ? Math.max(0, this.missingRows - this.missingDeleted) : this.missingLive
+  }
+
+  /** The deleted rows that a load would read for each live key. At most `liveMax` live keys are counted. */
+  sparseness(liveMax: number): number {
+    const { entries, missingRows, missingDeleted } = this
+    const deleted = entries.deleted + Math.min(missingDeleted, missingRows + REMOVED_ROWS_COST_MAX)
+    return deleted / (1 + Math.min(entries.live + this.likelyMissingLive, liveMax))
+  }
+
+  /** Call when a missing tombstone was removed, or when its key was created again. */
+  uncountDeleted(): void {
+    this.missingRows = Math.max(0, this.missingRows - 1)
+    this.missingDeleted = Math.max(0, this.missingDeleted - 1)
+  }
+
+  countRemoved(): void {
+    this.missingDeleted += REMOVED_ROW_COST
+  }
+
+  /**
+   * Drops all entries except the new ones above revision `settled`. A sparse page drops only its older tombstones.
+   */
+  evict(settled: Revision, isSparse: boolean): void {
     const { entries } = this
     if (entries.oldest > settled) return
-    const keepsLive = entries.live <= entries.count * SPARSE_SHARE
+    const droppedThrough = isSparse ? this.#newestOldTombstone() : Infinity
+    if (droppedThrough === undefined) return
     for (const cursor = new ListCursor(entries); cursor.next();) {
       const { revision, isNew, isTombstone } = cursor
-      if ((isNew && revision > settled) || (keepsLive && !isTombstone)) builder.add(cursor.key(), cursor)
+      const isKept = (isNew && revision > settled) || (isSparse && !isTombstone) || revision > droppedThrough
+      if (isKept) builder.add(cursor.key(), cursor)
       else if (revision > this.missingNewest) this.missingNewest = revision
     }
     this.entries = builder.finish()
     this.missingLive += entries.live - this.entries.live
     this.missingRows += entries.count - this.entries.count
+    this.missingDeleted += entries.deleted - this.entries.deleted
+  }
+
+  /** The revision of the newest tombstone that a sparse page does not keep, if there is one. */
+  #newestOldTombstone(): Revision | undefined {
+    const { entries } = this
+    const kept = Math.ceil((entries.count + this.missingRows) / ROWS_PER_KEPT_TOMBSTONE)
+    if (entries.deleted <= kept) return undefined
+    const revisions: Revision[] = []
+    for (const cursor = new ListCursor(entries); cursor.next();) if (cursor.isTombstone) revisions.push(cursor.revision)
+    return revisions.sort((a, b) => b - a)[kept]
   }
 
   /** Returns the pages that replace this one. All but the last have about `bytes` of entries. */
@@ -80,7 +123,7 @@ export class IndexPage {
     const pages = new PageSequence(this.first, bytes)
     for (const cursor = new ListCursor(this.entries); cursor.next();) pages.add(cursor.key(), cursor)
     const parts = pages.finish()
-    this.#shareMissing(parts, this.missingLive, this.missingRows)
+    this.#shareMissing(parts, this.missingLive, this.missingRows, this.missingDeleted)
     return parts
   }
 
@@ -92,6 +135,7 @@ export class IndexPage {
     page.missingLive = this.missingLive + upper.missingLive
     page.missingNewest = Math.max(this.missingNewest, upper.missingNewest)
     page.missingRows = this.missingRows + upper.missingRows
+    page.missingDeleted = this.missingDeleted + upper.missingDeleted
     page.isUsed = this.isUsed || upper.isUsed
     return page
   }
@@ -113,15 +157,17 @@ export class IndexPage {
     for (; next < rows.length; next++) sequence.add(rows[next]!.key, rows[next]!)
     const loaded = sequence.finish()
     let [missingLive, missingRows] = [this.missingLive + live, this.missingRows + count]
+    let missingDeleted = this.missingDeleted + count - live
     for (const page of loaded) {
       page.isUsed = true
+      missingDeleted -= page.entries.deleted
       missingLive -= page.entries.live
       missingRows -= page.entries.count
     }
     const lower = span.from > this.first ? [this.#part(this.first, span.from)] : []
     const upper = span.to < end ? [this.#part(span.to, end)] : []
     if (missingLive < 0 || (missingLive > 0 && lower.length + upper.length === 0)) return undefined
-    this.#shareMissing([...lower, ...upper], missingLive, Math.max(0, missingRows))
+    this.#shareMissing([...lower, ...upper], missingLive, Math.max(0, missingRows), Math.max(0, missingDeleted))
     return [...lower, ...loaded, ...upper]
   }
 
@@ -131,11 +177,12 @@ export class IndexPage {
   }
 
   /** Assigns the missing keys of this page to its parts. Nothing tells which of several parts has a live one. */
-  #shareMissing(parts: readonly IndexPage[], live: number, rows: number): void {
+  #shareMissing(parts: readonly IndexPage[], live: number, rows: number, deleted: number): void {
     for (const part of parts) {
       part.missingLive = live === 0 || parts.length === 1 ? live : UNKNOWN
       part.missingNewest = this.missingNewest
       part.missingRows = Math.ceil(rows / parts.length)
+      part.missingDeleted = deleted / parts.length
       part.isUsed = this.isUsed
     }
   }

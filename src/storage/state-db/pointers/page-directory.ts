@@ -6,10 +6,18 @@ import { END, type KeySpan } from './spans.ts'
 
 /** Neighbours are joined up to this many missing rows, so that a small read loads little more than it needs. */
 const JOINED_ROWS_MIN = 128
-/** A read of the latest revision does not load deleted keys, so pages of them may be this many times as large. */
+/** A read of the latest revision does not load a page that lacks only deleted keys, so it may be this much larger. */
 const DELETED_ROWS_FACTOR = 32
 /** Pages are joined further while they would exceed this share of the budget even without entries. */
 const DIRECTORY_SHARE = 1 / 2
+/**
+ * A page is sparse if it has more than `min` deleted keys for each live one. It then keeps its live entries, so that no
+ * scan has to read the deleted keys. While those entries need too much memory, each round of the clock raises the
+ * threshold by `factor`, so the sparsest pages are the last to be evicted.
+ */
+const SPARSENESS = { min: 3, max: 2 ** 30, factor: 5 / 4 }
+/** The share of the budget, after the overhead of all pages, that sparse pages may keep. */
+const KEPT_SHARE = 3 / 4
 
 export interface PageDirectoryOptions {
   readonly pageBytes: number
@@ -30,6 +38,9 @@ export class PageDirectory {
   #hand = 0
   #wasCold = false
   #joinedRowsMax = JOINED_ROWS_MIN
+  #sparsenessMin = SPARSENESS.min
+  /** The size of the entries that sparse pages have kept in this round of the clock. */
+  #keptBytes = 0
 
   /** `page` covers all keys. */
   constructor(page: IndexPage, options: PageDirectoryOptions) {
@@ -71,6 +82,25 @@ export class PageDirectory {
     return isReverse && this.#pages[nth]!.first === to ? nth - 1 : nth
   }
 
+  /**
+   * Returns the first page from this key on that should be loaded before a scan needs it: it is sparse and may lack
+   * live keys, or it seems to lack none and only a load can confirm that.
+   */
+  findIncomplete(from: KeyString): KeySpan | undefined {
+    for (let nth = this.find(from); nth < this.#pages.length; nth++) {
+      const page = this.#pages[nth]!
+      if (page.missingLive === 0) continue
+      if (this.#isSparse(page) || (Number.isNaN(page.missingLive) && page.likelyMissingLive <= 1))
+        return { from: page.first, to: this.endOf(nth) }
+    }
+    return undefined
+  }
+
+  /** A page can grow without being split. Its many live keys must not hide a sparse part, which a load separates. */
+  #isSparse(page: IndexPage): boolean {
+    return page.sparseness(this.#joinedRowsMax) > this.#sparsenessMin
+  }
+
   /** Call after the entries of a page have grown or shrunk by this much. */
   resized(bytes: number): void {
     this.#sizeBytes += bytes
@@ -100,12 +130,12 @@ export class PageDirectory {
 
   #mayJoin(lower: IndexPage, upper: IndexPage, areCold: boolean): boolean {
     const missingLive = lower.missingLive + upper.missingLive
-    if (missingLive !== 0 && !areCold) return false
+    const missingRows = lower.missingRows + upper.missingRows
+    if (missingLive === 0) return missingRows <= this.#joinedRowsMax * DELETED_ROWS_FACTOR
+    if (!areCold) return false
     // A known count is given up only if the directory is too large.
-    if (Number.isNaN(missingLive))
-      return Number.isNaN(lower.missingLive) === Number.isNaN(upper.missingLive) || this.#isCrowded
-    const isDeleted = missingLive + lower.entries.live + upper.entries.live === 0
-    return lower.missingRows + upper.missingRows <= this.#joinedRowsMax * (isDeleted ? DELETED_ROWS_FACTOR : 1)
+    if (Number.isNaN(lower.missingLive) !== Number.isNaN(upper.missingLive) && !this.#isCrowded) return false
+    return Math.max(missingRows, lower.missingDeleted + upper.missingDeleted) <= this.#joinedRowsMax
   }
 
   get #isCrowded(): boolean {
@@ -140,11 +170,19 @@ export class PageDirectory {
     this.#hand = 0
     const rowsMax = this.#isCrowded ? Math.min(2 * this.#joinedRowsMax, 2 ** 30) : this.#joinedRowsMax / 2
     this.#joinedRowsMax = Math.max(JOINED_ROWS_MIN, rowsMax)
+    const keptBytesMax = Math.max(0, this.#options.bytesMax() - this.#directoryBytes) * KEPT_SHARE
+    const { min, max, factor } = SPARSENESS
+    // The threshold stays between these two bounds, because the pages that it evicts would be loaded again.
+    if (this.#keptBytes > keptBytesMax) this.#sparsenessMin = Math.min(this.#sparsenessMin * factor, max)
+    else if (this.#keptBytes < keptBytesMax / 2) this.#sparsenessMin = Math.max(this.#sparsenessMin / factor, min)
+    this.#keptBytes = 0
   }
 
   #evict(page: IndexPage, settled: Revision): void {
+    const isSparse = this.#isSparse(page)
     this.#sizeBytes -= page.sizeBytes
-    page.evict(settled)
+    page.evict(settled, isSparse)
     this.#sizeBytes += page.sizeBytes
+    if (isSparse) this.#keptBytes += page.entries.sizeBytes
   }
 }

@@ -2,14 +2,14 @@
 //
 // Invariant: an entry is always current, and a key that has a pointer but no entry has a row on disk. Every load in
 // progress sees that row, and `unwritten` corrects it if it is outdated.
-import type { KeyString } from '../../../lib/bytes.ts'
+import { ByteReader, type KeyString } from '../../../lib/bytes.ts'
 import type { Revision } from '../../../kv/types.ts'
 import type { PointerBytes } from '../cache/cache.ts'
 import { isLastChunk, type Engine, type EngineRow } from '../disk/engine.ts'
 import { corruptionAt, decodeStored } from '../format/decode-stored.ts'
 import { pointerKey, pointerRange, userKeyOf } from '../format/keys.ts'
 import type { KnownKey, ScannedKey } from '../format/known-key.ts'
-import { encodedPointer, revisionOfPointerAt } from '../format/record-codec.ts'
+import { encodedPointer, readPointer, revisionOfPointerAt } from '../format/record-codec.ts'
 import { openValue, payloadAt, payloadEnd } from '../format/stored-value.ts'
 import type { WriteBehindTable } from '../table/table.ts'
 import { ChangeBuffer } from './change-buffer.ts'
@@ -31,6 +31,8 @@ const CHANGED_KEYS_MAX = 256
 const BUFFERED_PAGES = 64
 /** The pages that eviction may visit for each change and for each load. */
 const EVICTION_STEPS = { change: 4, load: 256 }
+/** Each deletion allows `refill` to load some rows, which bounds its cost. Unused rows add up to a limit. */
+const REFILL_ROWS = { perDeletion: 2, max: 2_000_000 }
 
 export interface PointerIndexOptions {
   readonly engine: Engine
@@ -64,6 +66,9 @@ export class PointerIndex {
   readonly #loads: Revision[] = []
   /** Whether the last key that was loaded is valid UTF-8. */
   #expectsText = true
+  /** The rows that `refill` may still load, and the key at which it continues. */
+  #refillRows = 0
+  #refillFrom: KeyString = ''
   /** All loads, current and future, see the changes up to this revision on disk. */
   readonly #settled = (): Revision => this.#loads[0] ?? this.#options.persistedRevision()
 
@@ -95,6 +100,7 @@ export class PointerIndex {
    * the deletion of a live key. This runs on the hot path of every write.
    */
   set(key: KeyString, version: number, pointer: PointerBytes): void {
+    if (version === 0) this.#refillRows += REFILL_ROWS.perDeletion
     this.#changes.add(key, version, pointer)
   }
 
@@ -104,12 +110,17 @@ export class PointerIndex {
     const page = pages.at(nth)
     const { entries } = page
     const sizeBefore = entries.sizeBytes
+    const countBefore = entries.count
     let isAppended = false
     if (version === 1) isAppended = entries.create(key, pointer)
     else if (!entries.replace(key, pointer, this.#settled())) {
       page.missingNewest = revisionOfPointerAt(pointer.bytes, pointer.pointerAt)
-      if (version === 0) page.missingLive--
+      if (version === 0) {
+        page.missingLive--
+        page.missingDeleted++
+      }
     }
+    if (entries.count > countBefore && page.missingDeleted >= 1 && isRecreation(pointer)) page.uncountDeleted()
     pages.resized(entries.sizeBytes - sizeBefore)
     // More keys are likely to follow, and a split after an eviction would make the count unknown.
     if (isAppended) page.isUsed = true
@@ -127,8 +138,9 @@ export class PointerIndex {
     const nth = this.#pages.find(key)
     const page = this.#pages.at(nth)
     const found = page.entries.find(key)
-    if (found === undefined) page.missingRows = Math.max(0, page.missingRows - 1)
+    if (found === undefined) page.uncountDeleted()
     else if (revisionOfPointerAt(found.bytes, found.pointerAt) <= committed) page.entries.remove(key)
+    page.countRemoved()
     this.#pages.join(nth)
   }
 
@@ -137,7 +149,7 @@ export class PointerIndex {
     this.#directory.trim(steps)
   }
 
-  /** Evicts the entries of all keys that are on disk. */
+  /** Evicts the entries of all keys that are on disk, except for those that sparse pages keep. */
   release(): void {
     this.#pages.evictAll()
   }
@@ -241,6 +253,26 @@ export class PointerIndex {
     }
   }
 
+  /**
+   * Loads a part of a page that has become sparse while live keys were missing, so that no scan has to read its deleted
+   * keys later. Returns false if there is nothing to do.
+   */
+  async refill(): Promise<boolean> {
+    const pages = this.#pages
+    const span = pages.findIncomplete(this.#refillFrom) ?? pages.findIncomplete('')
+    if (span === undefined) return false
+    const { entries, missingRows } = pages.at(pages.find(span.from))
+    const rows = Math.min(Math.max(entries.count + missingRows, LOADED_ROWS.min), LOADED_ROWS.max)
+    this.#refillRows = Math.min(this.#refillRows, REFILL_ROWS.max) - rows
+    this.#refillFrom = span.from
+    await this.load(span, false, LATEST, LOADED_ROWS.max)
+    return true
+  }
+
+  get mayRefill(): boolean {
+    return this.#refillRows > 0
+  }
+
   /** Small pages are loaded whole, which keeps their counts known. */
   #planLoad(wanted: KeySpan, isReverse: boolean, revision: Revision, keys: number): { span: KeySpan; rowsMax: number } {
     const pages = this.#pages
@@ -296,6 +328,9 @@ export class PointerIndex {
     }
   }
 }
+
+const isRecreation = ({ bytes, pointerAt, pointerEnd }: PointerBytes): boolean =>
+  readPointer(new ByteReader(bytes, pointerAt, pointerEnd)).changes > 1
 
 const isDeletedBy = (cursor: ListCursor, revision: Revision): boolean =>
   cursor.isTombstone && cursor.revision <= revision

@@ -65,6 +65,10 @@ export class PointerList {
   oldest: Revision = Number.MAX_SAFE_INTEGER
   newest: Revision = 0
 
+  get deleted(): number {
+    return this.count - this.live
+  }
+
   get sizeBytes(): number {
     return this.bytes.length === 0 ? 0 : LIST_OVERHEAD_BYTES + this.bytes.length
   }

@@ -55,6 +55,13 @@ export class KeyScan {
     return found
   }
 
+  /** Like `next` for an ascending scan, but with at most one load. The result may be empty before the end of the range. */
+  async nextBounded(keysMax: number): Promise<readonly ScannedKey[]> {
+    const found: ScannedKey[] = []
+    await this.visit(keysMax, (cursor) => found.push(cursor.decode()), undefined, 1)
+    return found
+  }
+
   /** Examines up to `keysMax` keys and returns those that match. */
   async search(keysMax: number, matches: (key: KeyString) => boolean): Promise<SearchStep> {
     const found: ScannedKey[] = []
@@ -69,15 +76,21 @@ export class KeyScan {
    * Like `next` for an ascending scan, but without decoding the keys. Returns their number. Nothing else runs between
    * the calls of `take` and the call of `onTaken` that follows them.
    */
-  visit(keysMax: number, take: (cursor: ListCursor) => unknown, onTaken?: () => void): Promise<number> {
-    return this.#step(keysMax, () => {
+  visit(
+    keysMax: number,
+    take: (cursor: ListCursor) => unknown,
+    onTaken?: () => void,
+    loadsMax = Infinity,
+  ): Promise<number> {
+    const read = (): KeySpan => {
       const rest = this.#source.index.visit(this.#rest, this.#revision, (cursor) => {
         take(cursor)
         return this.#hasRoom(keysMax, cursor.nameLength)
       })
       onTaken?.()
       return rest
-    })
+    }
+    return this.#step(keysMax, read, loadsMax)
   }
 
   /** The keys that have not been scanned yet. */
@@ -106,7 +119,7 @@ export class KeyScan {
   }
 
   /** Reads the index, and loads pages until it has found a key or the range ends. */
-  async #step(keysMax: number, read: () => KeySpan): Promise<number> {
+  async #step(keysMax: number, read: () => KeySpan, loadsMax = Infinity): Promise<number> {
     const { index, run, pause } = this.#source
     if (isEmptySpan(this.#rest)) return 0
     this.#count = this.#nameBytes = 0
@@ -115,7 +128,7 @@ export class KeyScan {
     this.#hasSought = false
     for (let loads = 0; ; loads++, keys *= 8) {
       this.#rest = read()
-      if (this.#count > 0 || isEmptySpan(this.#rest)) {
+      if (this.#count > 0 || isEmptySpan(this.#rest) || loads === loadsMax) {
         if (loads === 0) await pause()
         return this.#count
       }
