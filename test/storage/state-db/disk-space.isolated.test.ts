@@ -5,7 +5,7 @@ import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { deferred } from '../../../src/lib/deferred.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
-import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { LEVELDB_DEFAULTS, LevelDbStore, openDatabase } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
 import { recordKey, recordsAfter } from '../../../src/storage/state-db/format/keys.ts'
 import { waitFor } from '../../support/wait-for.ts'
 import { AppliedState, KV_OPTIONS } from './applied-state.ts'
@@ -104,20 +104,20 @@ describe('a store that has already grown', () => {
     expect(warnings).toEqual([])
   })
 
-  it('does not take a long slice for a hung disk while files are being written', async () => {
-    const finished = deferred()
-    const changed = deferred()
-    compactRange.mockImplementationOnce(async function (...range) {
-      const before = await changed.promise
-      while (before.store.oldestDiskCall === before.call) await realCompactRange.apply(this, range)
-      finished.resolve()
-    })
+  it('does not count as hung while a slice waits for the compactions of another database', async () => {
+    const options = { ...LEVELDB_DEFAULTS, writeBufferSize: MiB, compression: false }
+    const other = await openDatabase(`${fixture.directory}/other`, 'new', options)
+    onTestFinished(() => other.close())
+    const slice = holdCompaction()
     const { current: store } = await open(RECLAIMING)
-    await waitFor(() => expect(compactRange).toHaveBeenCalled())
-    // Calls that are older than the slice have finished once a later read has.
+    await slice.started
+    // Any call that is older than the slice has finished by the end of these reads.
     await verifyOverwrites(store)
-    changed.resolve({ store, call: store.oldestDiskCall })
-    await finished.promise
+    const call = store.oldestDiskCall
+    await waitFor(async () => {
+      await other.flushMemtable()
+      expect(store.oldestDiskCall).toBeGreaterThan(call)
+    }).finally(slice.resume)
   })
 
   it('shrinks during writes, snapshots and a rewrite', async () => {
@@ -186,6 +186,22 @@ describe('a compaction command', () => {
     const { store, compact } = await filled(version, { ...GROWING, partitions })
     await compact(store.meta.revision)
     await shrinksBelow(3)
+  })
+
+  it('frees records that share a memtable with their deletions', async () => {
+    const state = new AppliedState(await open(KV_OPTIONS))
+    await state.apply([{ op: 'raise-version', version: CLUSTER_VERSION_MAX }])
+    for (let round = 0; round < 4; round++) {
+      await state.apply([{ ...put, key: 'job', value: Buffer.alloc(MiB) }])
+      await state.apply([{ op: 'delete', key: 'job', condition: NO_CONDITION, wantsPrevious: false }])
+      await state.apply([{ ...put, key: `done/${round}`, value: Buffer.of(1) }])
+      const { revision } = state.store.meta
+      compactRange.mockClear()
+      await state.apply([{ op: 'compact', revision }])
+      state.store.removeHistory(revision)
+      await waitFor(() => expect(compactRange.mock.lastCall[0]).toEqual(Buffer.of(0)))
+    }
+    await shrinksBelow(1)
   })
 
   it('that keeps the retained versions waits for enough garbage', async () => {

@@ -63,8 +63,10 @@ export class Database implements Omit<Engine, 'close'> {
   }
 
   /**
-   * The whole slice counts as one write for the read fence. LevelDB flushes its memtable at an unknown time during the
-   * call, and a write before that time would reach a file while older reads are still in progress.
+   * The whole slice counts as one write for the read fence, for two reasons:
+   * - LevelDB flushes its memtable at an unknown time during the call. A write before that time would reach a file
+   *   while older reads are still in progress.
+   * - A later flush could place a file between the inputs of a manual compaction, where its output would overlap it.
    */
   async compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
     return await this.#fence.write(() => this.#engine.compactSlice(range, onProgress))

@@ -1,6 +1,7 @@
 // Migrates a state that was last written by a release without the read fence (read-fence.ts). Such a state may contain
 // two versions of a key that a later LevelDB compaction would reorder. The migration writes every row again, and the
-// new version hides both old ones. Records are written only once, so they need no migration.
+// new version hides both old ones. Records are written only once, so at worst a removed record returns, to which no
+// pointer refers. They are not migrated.
 import { ByteWriter } from '../../../lib/bytes.ts'
 import type { LogIndex } from '../../../raft/types.ts'
 import type { Logger } from '../../../node/ports.ts'

@@ -21,6 +21,7 @@ import {
   type StateEngine,
 } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
+import { isRecordKey, KEYSPACE } from '../format/keys.ts'
 import { copyDatabase, copyRepaired } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
@@ -114,9 +115,16 @@ const TEXT_KEYS = {
   decode: (key: string) => key,
 } as const
 
+/**
+ * A key that is never stored, and sorts before all records. LevelDB never rewrites an SSTable that overlaps no other, so
+ * one that contains both a record and its deletion could stay forever. Deleting this key too makes it overlap.
+ */
+const BEFORE_RECORDS = Buffer.of(KEYSPACE.records)
+
 class LevelDbBatch implements EngineBatch {
   readonly #batch: ReturnType<Database['batch']>
   readonly #where: string
+  #deletesRecords = false
 
   constructor(db: Database, where: string) {
     this.#batch = db.batch()
@@ -129,10 +137,12 @@ class LevelDbBatch implements EngineBatch {
 
   delete(key: Uint8Array): void {
     this.#batch.del(key as Buffer)
+    this.#deletesRecords ||= isRecordKey(key)
   }
 
   async write(): Promise<void> {
     if (this.#batch.length === 0) return await this.#batch.close()
+    if (this.#deletesRecords) this.#batch.del(BEFORE_RECORDS)
     try {
       await this.#batch.write({ sync: true })
     } catch (error) {
@@ -214,14 +224,18 @@ class LevelDbEngine implements Engine {
 
   async approximateSize(range?: EngineRange): Promise<number> {
     if (range !== undefined) return await this.#db.approximateSize(range.gte, range.lt)
-    // LevelDB counts only its tables, but recent writes are in its log. The previous size is kept if a log has just
-    // been deleted or no file descriptor is free, because a statistic must not stop the node.
+    // LevelDB counts only its tables, but recent writes are in its log.
+    return (await this.#measureLogs()) + (await this.#db.approximateSize(Buffer.of(0), Buffer.of(255)))
+  }
+
+  /** Keeps the previous size if a log has just been deleted or no file descriptor is free. An estimate must not fail. */
+  async #measureLogs(): Promise<number> {
     this.#logBytes = await logBytesIn(this.#db.location).catch(() => this.#logBytes)
-    return this.#logBytes + (await this.#db.approximateSize(Buffer.of(0), Buffer.of(255)))
+    return this.#logBytes
   }
 
   async compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
-    return await this.#slices.compact(range, await logBytesIn(this.#db.location), onProgress)
+    return await this.#slices.compact(range, await this.#measureLogs(), onProgress)
   }
 
   /** Compacting an empty key range only flushes the memtable. */
@@ -231,6 +245,7 @@ class LevelDbEngine implements Engine {
 
   async close(): Promise<void> {
     this.#onClose?.()
+    this.#slices.close()
     // If the log file was deleted, only the memtable has the latest batches. The next opening reports any other loss.
     const names = await fs.readdir(this.#db.location).catch(() => undefined)
     if (names?.some((name) => name.endsWith('.log')) === false) await this.flushMemtable()

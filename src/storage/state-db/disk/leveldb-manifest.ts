@@ -7,7 +7,8 @@ import { ByteReader } from '../../../lib/bytes.ts'
 export interface SsTable {
   readonly level: number
   readonly bytes: number
-  /** The greatest key, with one character per byte. */
+  /** The range of its keys, with one character per byte. */
+  readonly firstKey: string
   readonly lastKey: string
 }
 
@@ -152,9 +153,8 @@ function readChange(reader: ByteReader, files: ManifestFiles): void {
       return void files.tables.delete(fileName(reader.varint(), 'ldb'))
     case TAG.added: {
       const [level, number, bytes] = [reader.varint(), reader.varint(), reader.varint()]
-      skip()
-      const lastKey = reader.latin1(reader.varint()).slice(0, -KEY_TRAILER_BYTES)
-      return void files.tables.set(fileName(number, 'ldb'), { level, bytes, lastKey })
+      const key = (): string => reader.latin1(reader.varint()).slice(0, -KEY_TRAILER_BYTES)
+      return void files.tables.set(fileName(number, 'ldb'), { level, bytes, firstKey: key(), lastKey: key() })
     }
     default:
       throw new Error(`the manifest has the unknown tag ${tag}`)

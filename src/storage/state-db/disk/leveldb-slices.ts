@@ -17,6 +17,9 @@ const SPARE_TABLES = 16
 
 const PROGRESS_EVERY_MS = 500
 
+/** All databases of a process share one compaction thread, so a slice may have to wait for any of them. */
+const openDirectories = new Set<string>()
+
 type NamedTable = readonly [name: string, table: SsTable]
 
 const bytesOf = (tables: readonly NamedTable[]): number => tables.reduce((sum, [, { bytes }]) => sum + bytes, 0)
@@ -29,6 +32,11 @@ export class SliceCompactor {
   constructor(db: ClassicLevel<Buffer, Buffer>, tableBytes: number) {
     this.#db = db
     this.#tableBytes = tableBytes
+    openDirectories.add(db.location)
+  }
+
+  close(): void {
+    openDirectories.delete(this.#db.location)
   }
 
   /** Implements `Engine.compactSlice`. `logBytes` is the size of the writes that are in no SSTable yet. */
@@ -37,15 +45,21 @@ export class SliceCompactor {
     this.#manifest ??= new ManifestReader(`${where}/${await currentManifest(where)}`)
     const tables = [...(await this.#manifest.readTables())]
     const [from, to] = [gte.toString('latin1'), lt.toString('latin1')]
-    const within = tables.filter(([, { lastKey }]) => lastKey >= from && lastKey < to)
+    const within = tables.filter(([, { firstKey, lastKey }]) => lastKey >= from && firstKey < to)
     within.sort(([, a], [, b]) => (a.lastKey < b.lastKey ? -1 : 1))
     const slice: NamedTable[] = []
     for (const table of within) if (bytesOf(slice) < SLICE_TABLES * this.#tableBytes) slice.push(table)
-    const last = slice.length < within.length ? Buffer.from(slice.at(-1)![1].lastKey, 'latin1') : undefined
+    const end = slice.length < within.length ? slice.at(-1)![1].lastKey : to
+    const last = end < to ? Buffer.from(end, 'latin1') : undefined
     await this.#checkSpace(tables, slice, logBytes)
-    // Each file that LevelDB creates or deletes changes the directory.
-    watchFile(where, { interval: PROGRESS_EVERY_MS }, onProgress)
-    await this.#db.compactRange(gte, last ?? lt).finally(() => unwatchFile(where, onProgress))
+    // Each file that LevelDB creates or deletes changes its directory.
+    const watched = [...openDirectories]
+    for (const directory of watched) watchFile(directory, { interval: PROGRESS_EVERY_MS }, onProgress)
+    try {
+      await this.#db.compactRange(gte, last ?? lt)
+    } finally {
+      for (const directory of watched) unwatchFile(directory, onProgress)
+    }
     return { bytes: bytesOf(slice), rest: last && { gte: keyAfter(last), lt } }
   }
 

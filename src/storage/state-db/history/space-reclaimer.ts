@@ -136,7 +136,10 @@ export class SpaceReclaimer {
     }
   }
 
-  /** An error only postpones the slice, because the store works without it. A failed disk fails the next batch. */
+  /**
+   * Returns undefined if the slice cannot start, which only postpones it. LevelDB does not report an error during the
+   * slice, but rejects the next batch.
+   */
   async #trySlice(range: EngineRange): Promise<CompactedSlice | undefined> {
     const { engine, limiter, logger } = this.#options
     try {
