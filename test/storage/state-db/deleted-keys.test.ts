@@ -1,12 +1,14 @@
 // Tests that reads of a range cost what is live, and that skipping deleted keys never changes a result. Cost is the
 // number of rows that the engine reads or steps over.
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateView } from '../../../src/node/ports.ts'
 import { firstIndex } from '../../../src/lib/first-index.ts'
 import { pointerRange } from '../../../src/storage/state-db/format/keys.ts'
+import { PointerIndex } from '../../../src/storage/state-db/pointers/pointer-index.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
+import { pagesOf } from '../../system/simulation/index-checker.ts'
 import { levelFixture, memoryFixture, realClock, startupScanFinished, transfer, until, Writer } from './support.ts'
 
 const CASES = casesOf('20261228')
@@ -128,10 +130,10 @@ async function removeHistory(store, meter, count) {
 }
 
 /** Waits until no background work is paused or reading. The engine itself completes every call within one turn. */
-async function settled(meter) {
+async function settled(meter, awaitsPauses = true) {
   let [quietTurns, rows] = [0, -1]
   await until(() => {
-    quietTurns = rows === meter.rows && meter.pauses.size === 0 ? quietTurns + 1 : 0
+    quietTurns = rows === meter.rows && (!awaitsPauses || meter.pauses.size === 0) ? quietTurns + 1 : 0
     rows = meter.rows
     return quietTurns === 10
   })
@@ -283,6 +285,153 @@ it('skips deleted keys whose entries have been evicted, and stays within the mem
   // The first live key shares its page with some of the deleted ones.
   expect(cost).toBeLessThan(DELETED / 4)
   await store.close()
+})
+
+describe(`in a store whose index is much smaller than its deleted keys (SEED=${SEED})`, () => {
+  const LIMITS = { indexSpareBytes: 100_000, cacheBytesMax: 200_000, batchDelayMs: 1, smallBatchDelayMs: 1 }
+  const BUDGET_MAX = LIMITS.indexSpareBytes + LIMITS.cacheBytesMax / 4
+  const [LIVE, CHURN] = [150, 7_500]
+  /** A read may load four rows for each live key, and a page at each end. */
+  const COST_MAX = 4 * LIVE + 512
+  const prng = new Prng(`${CASES}/aged`)
+  const randomKey = (prefix = 'jobs/') => job(prng.below(1e7), prefix) + prng.below(1e6)
+
+  const write = async (store, writes) => {
+    for (let from = 0; from < writes.length; from += 200) {
+      await new Writer(store).txn(writes.slice(from, from + 200))
+      if (from % 1_000 === 0) await store.drain()
+    }
+  }
+  /** Replaces the live keys one by one, oldest first. */
+  const replaced = (nameOf) => {
+    const keys = times(LIVE + CHURN, nameOf)
+    return keys.flatMap((key, nth) => [...puts([key]), ...deletions(nth < LIVE ? [] : [keys[nth - LIVE]])])
+  }
+  const thinned = (keys) => [...puts(keys), ...deletions(keys.filter((_key, nth) => nth % (CHURN / LIVE) !== 0))]
+  /** Each leaves `LIVE` keys in `jobs/`. */
+  const WORKLOADS = {
+    'random names': () => replaced(() => randomKey()),
+    'a queue': () => replaced((nth) => job(nth)),
+    'a queue with descending names': () => replaced((nth) => job(1e6 - nth)),
+    'keys that are deleted long after their creation': () => thinned(times(CHURN, () => randomKey())),
+    'a backlog that is consumed': () => [...puts(times(LIVE + CHURN, job)), ...deletions(times(CHURN, job))],
+    'random names among many new keys': () =>
+      replaced(() => randomKey()).flatMap((one) => [one, ...puts([randomKey(prng.pick(['items/', 'kinds/']))])]),
+  }
+
+  async function aged(writes) {
+    const fixture = await meteredFixture()
+    const { current: store } = await fixture.open(LIMITS)
+    await write(store, puts(times(4_000, (nth) => randomKey(nth % 2 === 0 ? 'items/' : 'kinds/'))))
+    await write(store, writes)
+    return { ...fixture, store }
+  }
+
+  /** Evicts all that two rounds of the clock can. */
+  async function evict(store, meter) {
+    await store.drain()
+    await settled(meter, false)
+    pagesOf(store).evictAll()
+    pagesOf(store).evictAll()
+  }
+
+  const changedKeys = (after, includesUnchanged = false) =>
+    inView(async (view, range) => {
+      let count = 0
+      for (let rest = range; rest !== undefined;) {
+        const page = await view.changedKeys({ range: rest, after, includesUnchanged, limit: 100 })
+        count += page.keys.length
+        rest = page.rest
+      }
+      return count
+    })
+
+  it.each(Object.entries(WORKLOADS))('every reader of %s costs what is live', async (_name, writesOf) => {
+    const { store: first, meter, costOf, open } = await aged(writesOf())
+    const check = async (store) => {
+      for (const [name, read] of Object.entries({ ...READERS, diff: changedKeys(store.meta.revision, true) })) {
+        await evict(store, meter)
+        expect(await costOf(async () => expect(await read(store, JOBS)).toBe(LIVE)), name).toBeLessThan(COST_MAX)
+      }
+      expect(pagesOf(store).sizeBytes).toBeLessThan(BUDGET_MAX)
+    }
+    await check(first)
+    await first.close()
+    const { current: store } = await open(LIMITS)
+    await startupScanFinished(store)
+    await check(store)
+    await store.close()
+  })
+
+  it.each(['random names', 'a queue'])('%s stay cheap while the engine steps over removed rows', async (name) => {
+    const { store, meter, costOf } = await aged(WORKLOADS[name]())
+    await removeHistory(store, meter, CHURN)
+    await evict(store, meter)
+    expect(await costOf(() => READERS.listing(store, JOBS))).toBeLessThan(CHURN / 2)
+    await store.close()
+  })
+
+  it('a read of a recent revision does not pay for older deletions', async () => {
+    const { store, meter, costOf } = await aged(WORKLOADS['random names']())
+    await evict(store, meter)
+    const { revision } = store.meta
+    const keys = await applyReads(store, JOBS, LIVE)
+    await write(store, deletions(keys.filter((_key, nth) => nth % 30 === 0)))
+    await evict(store, meter)
+    const cost = await costOf(async () => {
+      expect(await changedKeys(revision)(store, JOBS)).toBe(LIVE / 30)
+      expect(await inView((view) => listed(view, JOBS, { revision }))(store, JOBS)).toEqual(keys)
+    })
+    expect(cost).toBeLessThan(COST_MAX)
+    await store.close()
+  })
+
+  it('a page of changed keys reads a bounded number of rows, although it finds none', async () => {
+    const { store: first, open, meter } = await aged(puts(times(45_000, job)))
+    await write(first, deletions(times(45_000, job)))
+    await first.close()
+    // The startup scan stays in its first pause.
+    const clock = { ...realClock, after: () => ({ cancel() {} }) }
+    const { current: store } = await open({ ...LIMITS, clock })
+    const before = meter.rows
+    const page = await inView((view) => view.changedKeys({ range: JOBS, after: view.revision, limit: 1 }))(store, JOBS)
+    expect(page).toMatchObject({ keys: [], rest: { to: JOBS.to } })
+    expect(meter.rows - before).toBeLessThanOrEqual(16_384)
+    await store.close()
+  })
+
+  it('the sparsest range keeps its entries if not all of them fit', async () => {
+    const others = times(20_000, () => randomKey('homes/'))
+    const { store, meter, costOf } = await aged([
+      ...WORKLOADS['random names'](),
+      ...puts(others),
+      ...deletions(others.slice(4_000)),
+    ])
+    await store.drain()
+    await settled(meter, false)
+    for (const prefix of times(4, () => ['homes/', 'items/']).flat()) await READERS.search(store, rangeOfPrefix(prefix))
+    // The latest load may exceed the budget.
+    expect(pagesOf(store).sizeBytes).toBeLessThan(BUDGET_MAX)
+    expect(await costOf(() => READERS.listing(store, JOBS))).toBeLessThan(COST_MAX)
+    await store.close()
+  })
+
+  it.each([
+    [
+      'names that are used again',
+      () => times(CHURN, (nth) => [job((nth * 7) % 1_500), nth % 3_000 < 1_500 ? VALUE : undefined]),
+    ],
+    ['a queue', WORKLOADS['a queue']],
+  ])('the background reads few rows for %s', async (_name, writesOf) => {
+    const { store, meter } = await aged([])
+    const writes = writesOf()
+    const rows = vi.spyOn(PointerIndex.prototype, 'load')
+    onTestFinished(() => rows.mockRestore())
+    await write(store, writes)
+    await settled(meter, false)
+    expect(rows.mock.calls.length).toBeLessThan(CHURN / 256)
+    await store.close()
+  })
 })
 
 async function someTurns(prng) {

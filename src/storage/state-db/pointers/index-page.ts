@@ -71,10 +71,14 @@ export class IndexPage {
     return Number.isNaN(this.missingLive) ? Math.max(0, this.missingRows - this.missingDeleted) : this.missingLive
   }
 
-  /** The deleted rows that a load would read for each live key. At most `liveMax` live keys are counted. */
-  sparseness(liveMax: number): number {
+  /**
+   * The deleted rows that a load would read for each live key. At most `liveMax` live keys are counted. A load also
+   * steps over the removed rows at the start of the `next` page.
+   */
+  sparseness(liveMax: number, next: IndexPage | undefined): number {
     const { entries, missingRows, missingDeleted } = this
-    const deleted = entries.deleted + Math.min(missingDeleted, missingRows + REMOVED_ROWS_COST_MAX)
+    const following = next === undefined ? 0 : Math.max(0, next.missingDeleted - next.missingRows)
+    const deleted = entries.deleted + Math.min(missingDeleted + following, missingRows + REMOVED_ROWS_COST_MAX)
     return deleted / (1 + Math.min(entries.live + this.likelyMissingLive, liveMax))
   }
 

@@ -90,15 +90,15 @@ export class PageDirectory {
     for (let nth = this.find(from); nth < this.#pages.length; nth++) {
       const page = this.#pages[nth]!
       if (page.missingLive === 0) continue
-      if (this.#isSparse(page) || (Number.isNaN(page.missingLive) && page.likelyMissingLive <= 1))
+      if (this.#isSparse(nth) || (Number.isNaN(page.missingLive) && page.likelyMissingLive <= 1))
         return { from: page.first, to: this.endOf(nth) }
     }
     return undefined
   }
 
   /** A page can grow without being split. Its many live keys must not hide a sparse part, which a load separates. */
-  #isSparse(page: IndexPage): boolean {
-    return page.sparseness(this.#joinedRowsMax) > this.#sparsenessMin
+  #isSparse(nth: number): boolean {
+    return this.#pages[nth]!.sparseness(this.#joinedRowsMax, this.#pages[nth + 1]) > this.#sparsenessMin
   }
 
   /** Call after the entries of a page have grown or shrunk by this much. */
@@ -155,7 +155,7 @@ export class PageDirectory {
       const page = this.#pages[this.#hand]!
       const isCold = !page.isUsed
       page.isUsed = false
-      if (isCold) this.#evict(page, settled)
+      if (isCold) this.#evict(this.#hand, settled)
       this.join(this.#hand, isCold && this.#wasCold)
       this.#wasCold = isCold
     }
@@ -163,7 +163,7 @@ export class PageDirectory {
 
   evictAll(): void {
     const settled = this.#options.settled()
-    for (const page of this.#pages) this.#evict(page, settled)
+    for (const nth of this.#pages.keys()) this.#evict(nth, settled)
   }
 
   #beginRound(): void {
@@ -178,8 +178,8 @@ export class PageDirectory {
     this.#keptBytes = 0
   }
 
-  #evict(page: IndexPage, settled: Revision): void {
-    const isSparse = this.#isSparse(page)
+  #evict(nth: number, settled: Revision): void {
+    const [page, isSparse] = [this.#pages[nth]!, this.#isSparse(nth)]
     this.#sizeBytes -= page.sizeBytes
     page.evict(settled, isSparse)
     this.#sizeBytes += page.sizeBytes
