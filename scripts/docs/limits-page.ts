@@ -265,7 +265,7 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
     ],
     [
       'retained versions of deleted keys',
-      `${size(KV.deletionsBytesMax)} of that total, and half of it per prefix`,
+      `${size(KV.deletionsBytesMaxV9)} of that total, of which a prefix gets [a share](#retained-deletions)`,
       'the deletion is [known only within the history](../guides/history.md#how-far-back)',
     ],
     'accounts',

@@ -69,6 +69,20 @@ it.each([
   expect(diagnose(nodesWith({ cluster: { tolerance, members } }), NOW_MS)).toMatchObject([{ why }])
 })
 
+it.each([
+  [8, 'quorate upgrade finish'],
+  [9, 'quorate compact'],
+])('reports once that deletions are no longer retained at cluster version %i', (clusterVersion, command) => {
+  const findings = (bytes) => {
+    const room = { quorate_deletion_room_bytes: bytes }
+    return diagnose(nodesWith({ cluster: { clusterVersion }, metrics: { n1: room, n2: room } }), NOW_MS)
+  }
+  expect(findings(MiB)).toEqual([])
+  expect(findings(1_024)).toMatchObject([
+    { what: 'deletions are no longer retained', remedy: expect.stringMatching(`^${command}`) },
+  ])
+})
+
 const leaderless = (name) => ({ status: { name, leader: null }, cluster: undefined })
 
 const unseen = (code) => ({ what: 'metrics', code, reason: 'it says so' })
