@@ -19,8 +19,9 @@ const { recordsBufferSize, mainBufferSize, maxFileSize } = LEVELDB_DEFAULTS
 const RETENTION = { ...divided(DEFAULT_RETENTION), ageMs: DEFAULT_RETENTION.ageMs }
 const LIMITS = {
   ...divided({ cacheBytesMax: 128 * MiB, indexSpareBytes: 4 * MiB, tableBytesMax: 32 * MiB, batchBytes: 4 * MiB }),
-  batchDelayMs: 300,
-  smallBatchDelayMs: 3_000,
+  // On a busy machine, shorter delays would only multiply the number of batches.
+  batchDelayMs: 100 * SCALE,
+  smallBatchDelayMs: 0,
   partitions: divided(PARTITION_LIMITS),
   // LevelDB's files have at least 1 MiB.
   leveldb: { ...divided({ recordsBufferSize, mainBufferSize }), maxFileSize: Math.max(MiB, maxFileSize / SCALE) },

@@ -17,9 +17,8 @@ import { put, randomName, SHAPES } from './shapes.ts'
 
 /** The name, the operations before scaling, and the weight of each shape. */
 const WORKLOADS = [
-  ['mixed', scaled(5e6, 10e6), { largeValues: 1, smallKeys: 30, logins: 15, queue: 15, orders: 5, clients: 3 }],
+  ['mixed', scaled(5.5e6, 10e6), { largeValues: 1, smallKeys: 400, logins: 150, queue: 150, orders: 30, clients: 20 }],
   ['large values', 50e3, { largeValues: 1 }],
-  ['small keys', 5.5e6, { smallKeys: 1 }],
   ['counters', 5.5e6, { counters: 1 }],
 ].slice(0, IS_FULL ? 1 : undefined)
 

@@ -4,12 +4,13 @@ import { SCALE } from './scale.ts'
 
 const WRITE = { condition: NO_CONDITION, wantsPrevious: false, annotation: { client: 'order-service', note: '' } }
 const TTL_MS = 60_000
+const VALUE = Buffer.alloc(64 * 1024, 'value')
 
 export const put = (key, bytes, more = {}) => ({
   ...WRITE,
   op: 'put',
   key,
-  value: Buffer.alloc(bytes, key),
+  value: VALUE.subarray(0, bytes),
   contentType: '',
   ...more,
 })

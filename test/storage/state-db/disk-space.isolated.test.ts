@@ -200,8 +200,8 @@ describe('a compaction command', () => {
       await state.apply([{ op: 'compact', revision }])
       state.store.removeHistory(revision)
       await waitFor(() => expect(compactRange.mock.lastCall[0]).toEqual(Buffer.of(0)))
+      await shrinksBelow(1)
     }
-    await shrinksBelow(1)
   })
 
   it('that keeps the retained versions waits for enough garbage', async () => {

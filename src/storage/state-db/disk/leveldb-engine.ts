@@ -21,12 +21,12 @@ import {
   type StateEngine,
 } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
-import { isRecordKey, KEYSPACE } from '../format/keys.ts'
+import { isRecordKey } from '../format/keys.ts'
 import { copyDatabase, copyRepaired } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { currentManifest } from './leveldb-manifest.ts'
-import { SliceCompactor } from './leveldb-slices.ts'
+import { BEFORE_RECORDS, SliceCompactor } from './leveldb-slices.ts'
 import { FIRST_PARTITION, PartitionedEngine, type PartitionStore } from './partitioned-engine.ts'
 import { ReopeningEngine } from './reopening-engine.ts'
 import { hasTornManifest } from './torn-manifest.ts'
@@ -114,12 +114,6 @@ const TEXT_KEYS = {
   encode: (bound: Buffer | string) => bound as string,
   decode: (key: string) => key,
 } as const
-
-/**
- * A key that is never stored, and sorts before all records. LevelDB never rewrites an SSTable that overlaps no other, so
- * one that contains both a record and its deletion could stay forever. Deleting this key too makes it overlap.
- */
-const BEFORE_RECORDS = Buffer.of(KEYSPACE.records)
 
 class LevelDbBatch implements EngineBatch {
   readonly #batch: ReturnType<Database['batch']>

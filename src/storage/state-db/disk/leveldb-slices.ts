@@ -3,6 +3,7 @@
 import { promises as fs, unwatchFile, watchFile } from 'node:fs'
 import type { ClassicLevel } from 'classic-level'
 import { nodeFileSystem } from '../../node-file-system.ts'
+import { isRecordKey, KEYSPACE } from '../format/keys.ts'
 import { keyAfter, type CompactedSlice, type EngineRange } from './engine.ts'
 import { currentManifest, ManifestReader, type SsTable } from './leveldb-manifest.ts'
 
@@ -16,6 +17,12 @@ const OVERLAP_TABLES = 20
 const SPARE_TABLES = 16
 
 const PROGRESS_EVERY_MS = 500
+
+/**
+ * A key that is never stored, and sorts before all records. LevelDB never rewrites an SSTable that overlaps no other, so
+ * one that contains both a record and its deletion could stay forever. Deleting this key too makes it overlap.
+ */
+export const BEFORE_RECORDS = Buffer.of(KEYSPACE.records)
 
 /** All databases of a process share one compaction thread, so a slice may have to wait for any of them. */
 const openDirectories = new Set<string>()
@@ -56,11 +63,22 @@ export class SliceCompactor {
     const watched = [...openDirectories]
     for (const directory of watched) watchFile(directory, { interval: PROGRESS_EVERY_MS }, onProgress)
     try {
+      if (isRecordKey(gte) && tables.length <= 1) await this.#rewriteFirstTable()
       await this.#db.compactRange(gte, last ?? lt)
     } finally {
       for (const directory of watched) unwatchFile(directory, onProgress)
     }
     return { bytes: bytesOf(slice), rest: last && { gte: keyAfter(last), lt } }
+  }
+
+  /**
+   * The first SSTable has no older one to overlap, so this puts a newer one above it. The read fence does not cover that
+   * write, which is harmless for a key that has no value.
+   */
+  async #rewriteFirstTable(): Promise<void> {
+    await this.#db.compactRange(BEFORE_RECORDS, BEFORE_RECORDS)
+    await this.#db.del(BEFORE_RECORDS, { sync: true })
+    await this.#db.compactRange(BEFORE_RECORDS, BEFORE_RECORDS)
   }
 
   /** LevelDB compacts one level at a time, and deletes the inputs of each step only after it has written the outputs. */

@@ -78,6 +78,7 @@ export class HistoryRemover {
   async rotatePartition({ meta, changes, flushed, records }: Generation): Promise<void> {
     const { engine, onFailure } = this.#options
     if (meta === undefined || records === undefined) return
+    this.#reclaimer.added(records.bytes)
     const latest = engine.partitions.at(-1)!
     const revision = meta.revision + 1
     // If LevelDB lost the end of its log, entries older than the latest partition are applied again.
@@ -97,13 +98,13 @@ export class HistoryRemover {
   }
 
   /** Called when a batch is on disk. */
-  written({ removal, records }: Generation): void {
+  written({ removal }: Generation): void {
     if (removal.sweptBelow !== undefined) this.#isSweeping = false
     if (removal.progress !== undefined) {
       this.#dropped = removal.progress
       this.#options.engine.dropPartitionsBelow(removal.progress).catch(this.#options.onFailure)
     }
-    this.#reclaimer.written(removal, records?.bytes ?? 0)
+    this.#reclaimer.written(removal)
     this.#wake()
   }
 

@@ -66,9 +66,13 @@ export class SpaceReclaimer {
     this.#wake()
   }
 
-  /** Called when a batch is on disk. `recordBytes` is the size of its new records. */
-  written({ records, progress, sweptBelow }: Generation['removal'], recordBytes: number): void {
-    this.#writtenBytes += recordBytes
+  /** Counts the size of new records. */
+  added(bytes: number): void {
+    this.#writtenBytes += bytes
+  }
+
+  /** Called when a batch is on disk. */
+  written({ records, progress, sweptBelow }: Generation['removal']): void {
     const count = Math.ceil(records.length / SAMPLES_PER_BATCH)
     for (let nth = 0; nth < records.length; nth += count) this.#samples.push({ at: records[nth]!, count })
     this.#progress = progress ?? this.#progress
