@@ -107,8 +107,8 @@ test('a store whose space is used up retains deletions again at version 9, and r
   const replica = new Replica()
   replica.do({ op: 'raise-version', version: 8 })
   const jobs = times(700, (nth) => `queue/${1e6 + nth}`)
-  const value = (nth) => Buffer.alloc(nth < 300 ? 250_000 : 1_000)
-  replica.entry([put('shop/a', '1'), put('web/a', '1'), ...jobs.map((key, nth) => put(key, value(nth)))])
+  const puts = jobs.map((key, nth) => put(key, Buffer.alloc(nth < 300 ? 250_000 : 1_000)))
+  replica.entry([put('shop/a', '1'), put('web/a', '1'), ...puts])
   replica.entry([...jobs.map((key) => deletion(key)), deletion('web/a')], 60_000)
   const lostAt = replica.meta.revision
   expect(deletionRoomBytes(replica.meta)).toBeLessThan(2_048)

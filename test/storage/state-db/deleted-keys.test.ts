@@ -287,6 +287,32 @@ it('skips deleted keys whose entries have been evicted, and stays within the mem
   await store.close()
 })
 
+const writeAll = async (store, writes) => {
+  for (let from = 0; from < writes.length; from += 200) {
+    await new Writer(store).txn(writes.slice(from, from + 200))
+    if (from % 1_000 === 0) await store.drain()
+  }
+}
+
+/** Evicts all that two rounds of the clock can. */
+async function evict(store, meter) {
+  await store.drain()
+  await settled(meter, false)
+  pagesOf(store).evictAll()
+  pagesOf(store).evictAll()
+}
+
+const changedKeys = (after, includesUnchanged = false) =>
+  inView(async (view, range) => {
+    let count = 0
+    for (let rest = range; rest !== undefined;) {
+      const page = await view.changedKeys({ range: rest, after, includesUnchanged, limit: 100 })
+      count += page.keys.length
+      rest = page.rest
+    }
+    return count
+  })
+
 describe(`in a store whose index is much smaller than its deleted keys (SEED=${SEED})`, () => {
   const LIMITS = { indexSpareBytes: 100_000, cacheBytesMax: 200_000, batchDelayMs: 1, smallBatchDelayMs: 1 }
   const BUDGET_MAX = LIMITS.indexSpareBytes + LIMITS.cacheBytesMax / 4
@@ -296,16 +322,10 @@ describe(`in a store whose index is much smaller than its deleted keys (SEED=${S
   const prng = new Prng(`${CASES}/aged`)
   const randomKey = (prefix = 'jobs/') => job(prng.below(1e7), prefix) + prng.below(1e6)
 
-  const write = async (store, writes) => {
-    for (let from = 0; from < writes.length; from += 200) {
-      await new Writer(store).txn(writes.slice(from, from + 200))
-      if (from % 1_000 === 0) await store.drain()
-    }
-  }
   /** Replaces the live keys one by one, oldest first. */
   const replaced = (nameOf) => {
     const keys = times(LIVE + CHURN, nameOf)
-    return keys.flatMap((key, nth) => [...puts([key]), ...deletions(nth < LIVE ? [] : [keys[nth - LIVE]])])
+    return keys.flatMap((key, nth) => puts([key]).concat(deletions(nth < LIVE ? [] : [keys[nth - LIVE]])))
   }
   const thinned = (keys) => [...puts(keys), ...deletions(keys.filter((_key, nth) => nth % (CHURN / LIVE) !== 0))]
   /** Each leaves `LIVE` keys in `jobs/`. */
@@ -316,35 +336,16 @@ describe(`in a store whose index is much smaller than its deleted keys (SEED=${S
     'keys that are deleted long after their creation': () => thinned(times(CHURN, () => randomKey())),
     'a backlog that is consumed': () => [...puts(times(LIVE + CHURN, job)), ...deletions(times(CHURN, job))],
     'random names among many new keys': () =>
-      replaced(() => randomKey()).flatMap((one) => [one, ...puts([randomKey(prng.pick(['items/', 'kinds/']))])]),
+      replaced(() => randomKey()).flatMap((one) => [one, [randomKey(prng.pick(['items/', 'kinds/'])), VALUE]]),
   }
 
   async function aged(writes) {
     const fixture = await meteredFixture()
     const { current: store } = await fixture.open(LIMITS)
-    await write(store, puts(times(4_000, (nth) => randomKey(nth % 2 === 0 ? 'items/' : 'kinds/'))))
-    await write(store, writes)
+    await writeAll(store, puts(times(4_000, (nth) => randomKey(nth % 2 === 0 ? 'items/' : 'kinds/'))))
+    await writeAll(store, writes)
     return { ...fixture, store }
   }
-
-  /** Evicts all that two rounds of the clock can. */
-  async function evict(store, meter) {
-    await store.drain()
-    await settled(meter, false)
-    pagesOf(store).evictAll()
-    pagesOf(store).evictAll()
-  }
-
-  const changedKeys = (after, includesUnchanged = false) =>
-    inView(async (view, range) => {
-      let count = 0
-      for (let rest = range; rest !== undefined;) {
-        const page = await view.changedKeys({ range: rest, after, includesUnchanged, limit: 100 })
-        count += page.keys.length
-        rest = page.rest
-      }
-      return count
-    })
 
   it.each(Object.entries(WORKLOADS))('every reader of %s costs what is live', async (_name, writesOf) => {
     const { store: first, meter, costOf, open } = await aged(writesOf())
@@ -376,7 +377,7 @@ describe(`in a store whose index is much smaller than its deleted keys (SEED=${S
     await evict(store, meter)
     const { revision } = store.meta
     const keys = await applyReads(store, JOBS, LIVE)
-    await write(store, deletions(keys.filter((_key, nth) => nth % 30 === 0)))
+    await writeAll(store, deletions(keys.filter((_key, nth) => nth % 30 === 0)))
     await evict(store, meter)
     const cost = await costOf(async () => {
       expect(await changedKeys(revision)(store, JOBS)).toBe(LIVE / 30)
@@ -388,7 +389,7 @@ describe(`in a store whose index is much smaller than its deleted keys (SEED=${S
 
   it('a page of changed keys reads a bounded number of rows, although it finds none', async () => {
     const { store: first, open, meter } = await aged(puts(times(45_000, job)))
-    await write(first, deletions(times(45_000, job)))
+    await writeAll(first, deletions(times(45_000, job)))
     await first.close()
     // The startup scan stays in its first pause.
     const clock = { ...realClock, after: () => ({ cancel() {} }) }
@@ -425,11 +426,11 @@ describe(`in a store whose index is much smaller than its deleted keys (SEED=${S
   ])('the background reads few rows for %s', async (_name, writesOf) => {
     const { store, meter } = await aged([])
     const writes = writesOf()
-    const rows = vi.spyOn(PointerIndex.prototype, 'load')
-    onTestFinished(() => rows.mockRestore())
-    await write(store, writes)
+    const load = vi.spyOn(PointerIndex.prototype, 'load')
+    onTestFinished(() => load.mockRestore())
+    await writeAll(store, writes)
     await settled(meter, false)
-    expect(rows.mock.calls.length).toBeLessThan(CHURN / 256)
+    expect(load.mock.calls.length).toBeLessThan(CHURN / 256)
     await store.close()
   })
 })
