@@ -112,8 +112,8 @@ export class DeletionIndex {
   }
 
   /**
-   * If a name differs only in the last word from the preceding merged group, which has lost deletions too, returns their common
-   * prefix. An ascending queue thus ends up in one group, instead of causing merges forever.
+   * If a name differs only in the last word from the preceding merged group, which has lost deletions too, returns
+   * their common prefix. An ascending queue thus ends up in one group, instead of causing merges forever.
    */
   #widened(name: KeyString): KeyString {
     let at = this.#countBefore(name) - 1

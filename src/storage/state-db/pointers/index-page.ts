@@ -17,7 +17,7 @@ const FILL_SHARE = 7 / 8
 const REMOVED_ROW_COST = 1 / 16
 /** Nothing tells when LevelDB has compacted them, so removed rows count for at most this many rows of a page. */
 const REMOVED_ROWS_COST_MAX = 512
-/** A sparse page keeps its newest tombstones, one for this many rows. A read of a recent revision then needs no load. */
+/** A sparse page keeps its newest tombstones, one for this many rows, so reads of recent revisions need no load. */
 const ROWS_PER_KEPT_TOMBSTONE = 128
 
 const builder = new ListBuilder()

@@ -115,10 +115,8 @@ export class PointerIndex {
     if (version === 1) isAppended = entries.create(key, pointer)
     else if (!entries.replace(key, pointer, this.#settled())) {
       page.missingNewest = revisionOfPointerAt(pointer.bytes, pointer.pointerAt)
-      if (version === 0) {
-        page.missingLive--
-        page.missingDeleted++
-      }
+      if (version === 0) page.missingLive--
+      if (version === 0) page.missingDeleted++
     }
     if (entries.count > countBefore && page.missingDeleted >= 1 && isRecreation(pointer)) page.uncountDeleted()
     pages.resized(entries.sizeBytes - sizeBefore)

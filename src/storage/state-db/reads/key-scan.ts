@@ -55,7 +55,7 @@ export class KeyScan {
     return found
   }
 
-  /** Like `next` for an ascending scan, but with at most one load. The result may be empty before the end of the range. */
+  /** Like `next` for an ascending scan, but with at most one load. The result may be empty before the end. */
   async nextBounded(keysMax: number): Promise<readonly ScannedKey[]> {
     const found: ScannedKey[] = []
     await this.visit(keysMax, (cursor) => found.push(cursor.decode()), undefined, 1)
