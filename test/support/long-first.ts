@@ -6,6 +6,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 export const LONG: readonly string[] = [
   'test/system/simulation/seeds.test.ts',
   'test/system/crash-sweep/sweep.test.ts',
+  'test/storage/aging/aging.isolated.test.ts',
   'test/backup/schedule/restore.test.ts',
   'test/cli/dev-process.test.ts',
   'test/system/simulation/determinism.test.ts',

@@ -19,6 +19,7 @@ const hex = (prng) => (prng.below(2 ** 31) + 1).toString(16).padStart(8, '0')
 const idOf = (prng) => hex(prng) + hex(prng)
 export const randomName = (prng) => idOf(prng) + idOf(prng)
 
+const job = (nth) => `jobs/${String(nth).padStart(12, '0')}`
 const QUEUE_LENGTH = 100
 
 export const SHAPES = {
@@ -32,7 +33,6 @@ export const SHAPES = {
   logins: (prng) => () => [put(`logins/${randomName(prng)}`, 50, { ttlMs: TTL_MS })],
 
   queue() {
-    const job = (nth) => `jobs/${String(nth).padStart(12, '0')}`
     let next = 0
     return () => {
       const commands = [put(job(next), 200)]

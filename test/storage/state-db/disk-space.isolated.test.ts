@@ -14,7 +14,7 @@ import { levelFixture, quiet, realClock, Writer } from './support.ts'
 
 /** Shortens the pauses, the retries and the interval of the size meter. */
 const clock = { ...realClock, after: (ms, callback) => realClock.after(Math.min(ms, 20), callback) }
-const realCompactRange = ClassicLevel.prototype.compactRange
+const realCompactRange = Reflect.get(ClassicLevel.prototype, 'compactRange')
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
 let fixture

@@ -36,16 +36,17 @@ export async function overwrite(store, count) {
   await until(async () => (await isRemoved(compactRevision - 12)) || (await isRemoved(compactRevision - 13)))
 }
 
+function check(record, revision) {
+  assert.equal(record?.at.revision, revision)
+  assert.ok(valueAt(revision).equals(record.value), `the value at revision ${revision}`)
+}
+
 /** Checks every current value and the whole history. */
 export async function verifyOverwrites(store) {
   const { revision: last, compactRevision, liveKeys } = store.meta
   const latest = new Map()
   for (let revision = 2; revision <= last; revision++) latest.set(keyAt(revision), revision)
   assert.equal(liveKeys, latest.size)
-  const check = (record, revision) => {
-    assert.equal(record?.at.revision, revision)
-    assert.ok(valueAt(revision).equals(record.value), `the value at revision ${revision}`)
-  }
   for (const [key, revision] of latest) check(await latestOf(store, key), revision)
   for (let revision = Math.max(2, compactRevision); revision <= last; revision++)
     check(await store.recordAt({ revision, sub: 0 }), revision)
