@@ -1,4 +1,4 @@
-// Divides the replicated limits on retained versions by SCALE. Import it before the state machine, which reads them once.
+// Divides the replicated limits on retained versions by SCALE. Import it first, because other modules read them once.
 import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { scaled } from '../../support/scale.ts'
 

@@ -222,7 +222,7 @@ class LevelDbEngine implements Engine {
     return (await this.#measureLogs()) + (await this.#db.approximateSize(Buffer.of(0), Buffer.of(255)))
   }
 
-  /** Keeps the previous size if a log has just been deleted or no file descriptor is free. An estimate must not fail. */
+  /** Keeps the previous size if a log has just been deleted, or if no file descriptor is free. */
   async #measureLogs(): Promise<number> {
     this.#logBytes = await logBytesIn(this.#db.location).catch(() => this.#logBytes)
     return this.#logBytes

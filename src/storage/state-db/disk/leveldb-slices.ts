@@ -19,7 +19,7 @@ const SPARE_TABLES = 16
 const PROGRESS_EVERY_MS = 500
 
 /**
- * A key that is never stored, and sorts before all records. LevelDB never rewrites an SSTable that overlaps no other, so
+ * An unused key that sorts before all records. LevelDB never rewrites an SSTable that overlaps no other, so
  * one that contains both a record and its deletion could stay forever. Deleting this key too makes it overlap.
  */
 export const BEFORE_RECORDS = Buffer.of(KEYSPACE.records)
@@ -72,7 +72,7 @@ export class SliceCompactor {
   }
 
   /**
-   * The first SSTable has no older one to overlap, so this puts a newer one above it. The read fence does not cover that
+   * The first SSTable has no older one to overlap, so this puts a newer one above it. The read fence ignores that
    * write, which is harmless for a key that has no value.
    */
   async #rewriteFirstTable(): Promise<void> {
@@ -81,7 +81,7 @@ export class SliceCompactor {
     await this.#db.compactRange(BEFORE_RECORDS, BEFORE_RECORDS)
   }
 
-  /** LevelDB compacts one level at a time, and deletes the inputs of each step only after it has written the outputs. */
+  /** LevelDB compacts one level at a time, and deletes the inputs of a step only after writing its outputs. */
   async #checkSpace(tables: readonly NamedTable[], slice: readonly NamedTable[], logBytes: number): Promise<void> {
     const where = this.#db.location
     const firstStep = logBytes + bytesOf(tables.filter(([, { level }]) => level <= 1))

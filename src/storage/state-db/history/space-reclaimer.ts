@@ -102,7 +102,7 @@ export class SpaceReclaimer {
   async #passIfDue(): Promise<void> {
     const removed = recordsBelow(this.#progress)
     await this.#measureSamples()
-    // Growth is an upper bound for the garbage among newer records. Only the samples notice that older ones are deleted.
+    // Growth bounds the garbage among newer records. Only the samples notice that older ones are deleted.
     const garbage = Math.max(this.#deletedBytes, (await this.#sizeOf(removed)) - this.#keptBytes)
     const least = this.#options.limits.partitions.bytesMax * GARBAGE_SHARE.ofPartition
     const requestedBelow = this.#requestedBelow
