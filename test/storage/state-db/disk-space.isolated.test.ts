@@ -236,6 +236,8 @@ it('a slice waits for reads from before the last write, and the next write waits
   const slice = holdCompaction()
   const compacting = engine.compactSlice(recordsAfter(0), () => {})
   const writing = write(3)
+  // The engine cannot close while these are held.
+  onTestFinished(() => [slowRead.resolve([]), slice.resume()])
   const staysAtSecondValue = async () => {
     for (let nth = 0; nth < 100; nth++) expect(await turn().then(() => engine.getMany([key]))).toEqual([Buffer.of(2)])
   }
