@@ -111,7 +111,10 @@ export function spaceRejection(command: ClientCommand, status: SpaceStatus): Quo
   if (level === 'critical')
     return noSpace(lowMembers(), 'Less than half of the reserve is free, so deletes are rejected too.')
   if (growth === 'removes' || (isTransferExpected && !isQuorumLow)) return undefined
-  return noSpace(lowMembers(), 'Deletes are still accepted.')
+  return noSpace(
+    lowMembers(),
+    'Deletes are still accepted. To free their space, discard the history with `quorate compact`.',
+  )
 }
 
 /** The names of the members whose free space is below the reserve. `own` is this node's level. */

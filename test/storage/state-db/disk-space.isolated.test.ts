@@ -75,7 +75,7 @@ describe('a store that has already grown', () => {
     await overwrite(store, 16)
     await verifyOverwrites(store)
     expect(compactRange).not.toHaveBeenCalled()
-    expect(warnings).toEqual([expect.stringMatching(/needs \d+ MiB .* there are 8 MiB\. Free up space or enlarge/)])
+    expect(warnings).toEqual([expect.stringMatching(/needs \d+ MiB .* only 8 MiB is free\. Free up space or enlarge/)])
     freeBytes.mockRestore()
     await shrinksBelow(6)
   })

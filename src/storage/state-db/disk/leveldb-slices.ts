@@ -93,7 +93,7 @@ export class SliceCompactor {
     const free = await nodeFileSystem.freeBytes(where)
     if (free >= needed) return
     throw new Error(
-      `compacting ${where} needs ${Math.ceil(needed / MiB)} MiB of free disk space, but there are ${Math.floor(free / MiB)} MiB. ` +
+      `rewriting files in ${where} needs ${Math.ceil(needed / MiB)} MiB of free disk space, but only ${Math.floor(free / MiB)} MiB is free. ` +
         `Free up space or enlarge the disk${isLinked ? ', or wait until the snapshot, backup or scrub has finished' : ''}`,
     )
   }
