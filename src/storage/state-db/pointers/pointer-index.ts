@@ -164,8 +164,7 @@ export class PointerIndex {
     for (let nth = pages.find(from); from < span.to; from = pages.endOf(nth++)) {
       if (!pages.at(nth).covers(revision)) break
       const cursor = this.#cursorOf(nth, span, revision)
-      while (cursor?.next() === true)
-        if (!isDeletedBy(cursor, revision) && !take(cursor)) return { from: `${cursor.key()}\0`, to: span.to }
+      while (cursor?.nextAt(revision) === true) if (!take(cursor)) return { from: `${cursor.key()}\0`, to: span.to }
     }
     return { from, to: span.to }
   }
@@ -179,7 +178,7 @@ export class PointerIndex {
       if (!pages.at(nth).covers(revision)) break
       const keys: ScannedKey[] = []
       const cursor = this.#cursorOf(nth, span, revision)
-      while (cursor?.next() === true) if (!isDeletedBy(cursor, revision)) keys.push(cursor.decode())
+      while (cursor?.nextAt(revision) === true) keys.push(cursor.decode())
       for (const found of keys.reverse()) if (!take(found)) return { from: span.from, to: found.key }
     }
     return { from: span.from, to }
@@ -200,9 +199,9 @@ export class PointerIndex {
         continue
       }
       if (!page.covers(revision)) break
-      for (const cursor = this.#cursorOf(nth, span, revision); cursor?.next() === true;) {
+      for (const cursor = this.#cursorOf(nth, span, revision); cursor?.nextAt(revision) === true;) {
         if (cursor.revision > revision) changed.push(cursor.decode())
-        else if (!cursor.isTombstone) unchanged++
+        else unchanged++
       }
     }
     return { unchanged, changed, rest: { from, to: span.to } }
@@ -329,6 +328,3 @@ export class PointerIndex {
 
 const isRecreation = ({ bytes, pointerAt, pointerEnd }: PointerBytes): boolean =>
   readPointer(new ByteReader(bytes, pointerAt, pointerEnd)).changes > 1
-
-const isDeletedBy = (cursor: ListCursor, revision: Revision): boolean =>
-  cursor.isTombstone && cursor.revision <= revision

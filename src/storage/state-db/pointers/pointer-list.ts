@@ -310,6 +310,24 @@ export class ListCursor implements ListEntry {
     return true
   }
 
+  /** Like `next`, but skips the keys that were deleted at or before `revision`, without copying their names. */
+  nextAt(revision: Revision): boolean {
+    const { bytes } = this
+    const end = this.#end
+    let at = this.pointerEnd
+    while (at < end) {
+      const pointerAt = pointerOffset(bytes, at)
+      if (!isTombstoneAt(bytes, pointerAt) || revisionOfPointerAt(bytes, pointerAt) > revision) break
+      const next = pointerAt + lengthAt(bytes, at + 4)
+      // Only the part that the next name shares is needed.
+      const needed = next < end ? lengthAt(bytes, next) : 0
+      for (let nth = lengthAt(bytes, at), from = at + HEADER_BYTES; nth < needed; nth++) NAME[nth] = bytes[from++]!
+      at = next
+    }
+    this.pointerEnd = at
+    return this.next()
+  }
+
   get isTombstone(): boolean {
     return isTombstoneAt(this.bytes, this.pointerAt)
   }
