@@ -163,7 +163,7 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
   ),
   ofNode(
     'quorate_deletion_room_bytes',
-    'Size of the deleted keys that can still be retained under a prefix that has none yet.',
+    'Size of the largest deletion that can still be retained, under a prefix that has none yet.',
     (node) => node.deletionRoomBytes,
   ),
   ofNode('quorate_keys', 'Number of keys.', (node) => node.keys),
