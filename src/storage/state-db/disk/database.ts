@@ -4,6 +4,7 @@ import { present } from '../../../lib/assert.ts'
 import { InFlightCalls } from './in-flight-calls.ts'
 import {
   keyAfter,
+  type CompactedSlice,
   type Engine,
   type EngineBatch,
   type EngineRow,
@@ -57,8 +58,18 @@ export class Database implements Omit<Engine, 'close'> {
     }
   }
 
-  async approximateSize(): Promise<number> {
-    return await this.#engine.approximateSize()
+  async approximateSize(range?: EngineRange): Promise<number> {
+    return await this.#engine.approximateSize(range)
+  }
+
+  /**
+   * The whole slice counts as one write for the read fence, for two reasons:
+   * - LevelDB flushes its memtable at an unknown time during the call. A write before that time would reach a file
+   *   while older reads are still in progress.
+   * - A later flush could place a file between the inputs of a manual compaction, where its output would overlap it.
+   */
+  async compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
+    return await this.#fence.write(() => this.#engine.compactSlice(range, onProgress))
   }
 
   /** Counts as a write for the read fence, because LevelDB writes its memtable to a file. */

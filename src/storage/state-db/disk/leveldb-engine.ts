@@ -11,6 +11,7 @@ import { isFileFault, SET_ASIDE } from './distrust.ts'
 import {
   bytesOfRows,
   ROWS_BYTES,
+  type CompactedSlice,
   type Engine,
   type EngineBatch,
   type EngineRow,
@@ -20,10 +21,12 @@ import {
   type StateEngine,
 } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
+import { isRecordKey } from '../format/keys.ts'
 import { copyDatabase, copyRepaired } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { currentManifest } from './leveldb-manifest.ts'
+import { BEFORE_RECORDS, SliceCompactor } from './leveldb-slices.ts'
 import { FIRST_PARTITION, PartitionedEngine, type PartitionStore } from './partitioned-engine.ts'
 import { ReopeningEngine } from './reopening-engine.ts'
 import { hasTornManifest } from './torn-manifest.ts'
@@ -115,6 +118,7 @@ const TEXT_KEYS = {
 class LevelDbBatch implements EngineBatch {
   readonly #batch: ReturnType<Database['batch']>
   readonly #where: string
+  #deletesRecords = false
 
   constructor(db: Database, where: string) {
     this.#batch = db.batch()
@@ -127,10 +131,12 @@ class LevelDbBatch implements EngineBatch {
 
   delete(key: Uint8Array): void {
     this.#batch.del(key as Buffer)
+    this.#deletesRecords ||= isRecordKey(key)
   }
 
   async write(): Promise<void> {
     if (this.#batch.length === 0) return await this.#batch.close()
+    if (this.#deletesRecords) this.#batch.del(BEFORE_RECORDS)
     try {
       await this.#batch.write({ sync: true })
     } catch (error) {
@@ -149,10 +155,12 @@ class LevelDbEngine implements Engine {
   readonly #db: Database
   readonly #where: string
   readonly #onClose: (() => void) | undefined
+  readonly #slices: SliceCompactor
   #logBytes = 0
 
-  constructor(db: Database, where: string, onClose: (() => void) | undefined) {
+  constructor(db: Database, where: string, maxFileSize: number, onClose: (() => void) | undefined) {
     this.#db = db
+    this.#slices = new SliceCompactor(db, maxFileSize)
     this.#onClose = onClose
     this.#where = where
   }
@@ -208,11 +216,20 @@ class LevelDbEngine implements Engine {
     }
   }
 
-  async approximateSize(): Promise<number> {
-    // LevelDB counts only its tables, but recent writes are in its log. The previous size is kept if a log has just
-    // been deleted or no file descriptor is free, because a statistic must not stop the node.
+  async approximateSize(range?: EngineRange): Promise<number> {
+    if (range !== undefined) return await this.#db.approximateSize(range.gte, range.lt)
+    // LevelDB counts only its tables, but recent writes are in its log.
+    return (await this.#measureLogs()) + (await this.#db.approximateSize(Buffer.of(0), Buffer.of(255)))
+  }
+
+  /** Keeps the previous size if a log has just been deleted, or if no file descriptor is free. */
+  async #measureLogs(): Promise<number> {
     this.#logBytes = await logBytesIn(this.#db.location).catch(() => this.#logBytes)
-    return this.#logBytes + (await this.#db.approximateSize(Buffer.of(0), Buffer.of(255)))
+    return this.#logBytes
+  }
+
+  async compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
+    return await this.#slices.compact(range, await this.#measureLogs(), onProgress)
   }
 
   /** Compacting an empty key range only flushes the memtable. */
@@ -222,6 +239,7 @@ class LevelDbEngine implements Engine {
 
   async close(): Promise<void> {
     this.#onClose?.()
+    this.#slices.close()
     // If the log file was deleted, only the memtable has the latest batches. The next opening reports any other loss.
     const names = await fs.readdir(this.#db.location).catch(() => undefined)
     if (names?.some((name) => name.endsWith('.log')) === false) await this.flushMemtable()
@@ -462,7 +480,7 @@ export async function openDatabase(
     if (mode === 'existing') await releaseLogs(where)
     throw await openError(where, error)
   }
-  return new LevelDbEngine(db, where, onOpen?.(where))
+  return new LevelDbEngine(db, where, options.maxFileSize, onOpen?.(where))
 }
 
 export async function removeFolder(path: string): Promise<void> {

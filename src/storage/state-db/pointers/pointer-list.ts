@@ -65,6 +65,10 @@ export class PointerList {
   oldest: Revision = Number.MAX_SAFE_INTEGER
   newest: Revision = 0
 
+  get deleted(): number {
+    return this.count - this.live
+  }
+
   get sizeBytes(): number {
     return this.bytes.length === 0 ? 0 : LIST_OVERHEAD_BYTES + this.bytes.length
   }
@@ -304,6 +308,24 @@ export class ListCursor implements ListEntry {
     this.pointerAt = pointerAt
     this.pointerEnd = pointerAt + lengthAt(bytes, at + 4)
     return true
+  }
+
+  /** Like `next`, but skips the keys that were deleted at or before `revision`, without copying their names. */
+  nextAt(revision: Revision): boolean {
+    const { bytes } = this
+    const end = this.#end
+    let at = this.pointerEnd
+    while (at < end) {
+      const pointerAt = pointerOffset(bytes, at)
+      if (!isTombstoneAt(bytes, pointerAt) || revisionOfPointerAt(bytes, pointerAt) > revision) break
+      const next = pointerAt + lengthAt(bytes, at + 4)
+      // Only the part that the next name shares is needed.
+      const needed = next < end ? lengthAt(bytes, next) : 0
+      for (let nth = lengthAt(bytes, at), from = at + HEADER_BYTES; nth < needed; nth++) NAME[nth] = bytes[from++]!
+      at = next
+    }
+    this.pointerEnd = at
+    return this.next()
   }
 
   get isTombstone(): boolean {
