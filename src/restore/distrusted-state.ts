@@ -1,9 +1,6 @@
 // Finds the state that a member has distrusted and not replaced, and verifies a copy of it. If all members distrusted
 // their states together, these are the only data left.
 import { existsSync, promises as fs, statSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
-import { recordHash, rowHash } from '../kv/digest.ts'
-import type { KvMeta } from '../kv/types.ts'
 import type { RaftStorage } from '../node/ports.ts'
 import type { EntryId } from '../raft/index.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
@@ -12,8 +9,9 @@ import { readSmallFile } from '../storage/small-file.ts'
 import { isFileFault, SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
 import { PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
 import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
-import { verifyState } from '../storage/state-db/verify.ts'
+import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
 import { hasEntry } from '../storage/wal/open-raft-log.ts'
+import { copyVerified, manifestsWithoutCurrent, type VerifiedCopy } from './verified-copy.ts'
 
 interface DistrustedState {
   readonly path: string
@@ -53,8 +51,7 @@ async function withOwnReasons(candidates: readonly DistrustedState[]): Promise<D
   return states.map(({ path, reason }, nth) => ({ path, reason: own[nth] ?? verdict ?? reason }))
 }
 
-interface VerifiedState {
-  readonly meta: KvMeta
+export interface DistrustedCopy extends VerifiedCopy {
   readonly reason: string
 }
 
@@ -62,40 +59,29 @@ interface VerifiedState {
  * Copies the latest distrusted state of the group `from` into the group `to`, as its current state. Returns undefined
  * if there is none, and rejects if none passes verification.
  */
-export async function copyDistrusted(from: string, to: string): Promise<VerifiedState | undefined> {
+export async function copyDistrusted(
+  from: string,
+  to: string,
+  onProgress: VerifyProgress | undefined,
+): Promise<DistrustedCopy | undefined> {
   const [trial, everything] = [`${to}/trial`, { recursive: true, force: true }]
-  let best: VerifiedState | undefined
+  let best: DistrustedCopy | undefined
   let failure: unknown
   for (const { path, reason } of await findDistrusted(from)) {
-    const meta = await verifyCopy(path, trial).catch((error: unknown) => void (failure ??= error))
+    const copy = await copyVerified(path, trial, { maySalvage: false, onProgress }).catch(
+      (error: unknown) => void (failure ??= error),
+    )
     // This also skips the empty state with which a member waits.
-    if (meta !== undefined && meta.index > (best?.meta.index ?? 0)) {
-      best = { meta, reason }
+    if (copy !== undefined && copy.meta.index > (best?.meta.index ?? 0)) {
+      best = { ...copy, reason }
       await fs.rm(`${to}/state`, everything)
-      await fs.rename(`${trial}/state`, `${to}/state`)
-      await new PointerFile(nodeFileSystem, to).write({ state: 1, pendingMarker: undefined, receivedIndex: 0 })
+      await fs.rename(trial, `${to}/state`)
+      await new PointerFile(nodeFileSystem, to).write({ state: copy.state, pendingMarker: undefined, receivedIndex: 0 })
     }
     await fs.rm(trial, everything)
   }
   if (best === undefined && failure !== undefined) throw failure
   return best
-}
-
-async function verifyCopy(path: string, group: string): Promise<KvMeta> {
-  const copy = `${group}/state/1`
-  await fs.cp(path, copy, { recursive: true, mode: fs.constants.COPYFILE_FICLONE })
-  await fs.rm(`${copy}/${SET_ASIDE.reasonFile}`, { force: true })
-  for (const manifest of await manifestsWithoutCurrent(copy))
-    await fs.writeFile(join(dirname(manifest), 'CURRENT'), `${basename(manifest)}\n`)
-  return verifyState(group, path, { recordDigest: recordHash, rowDigest: rowHash })
-}
-
-/** LevelDB's file CURRENT holds only the name of the manifest. Partitions with a suffix are not in use. */
-async function manifestsWithoutCurrent(state: string): Promise<string[]> {
-  const names = (await fs.readdir(state, { recursive: true })).filter((name) => /^[^.]*MANIFEST-\d+$/.test(name))
-  return names
-    .map((name) => join(state, name))
-    .filter((path) => (statSync(join(dirname(path), 'CURRENT'), { throwIfNoEntry: false })?.size ?? 0) === 0)
 }
 
 /** A state that has lost its last batches passes every other check. Only the log can place it and complete it. */

@@ -6,11 +6,17 @@ import { systemClock } from '../system-clock.ts'
 import { createLogger } from '../server/observability/logger.ts'
 import type { RestoreDestination } from './staging-directory.ts'
 
-export async function dryRunRestore(restore: (destination: RestoreDestination) => Promise<unknown>): Promise<void> {
+export async function dryRunRestore<T>(restore: (destination: RestoreDestination) => Promise<T>): Promise<T> {
   const { log: logger } = createLogger({ level: 'fatal', pretty: true, color: false, node: 'trial' })
   const directory = await fs.mkdtemp(`${tmpdir()}/quorate-verify-`)
   try {
-    await restore({ dataDir: `${directory}/trial`, name: 'trial', peer: '127.0.0.1:7701', clock: systemClock, logger })
+    return await restore({
+      dataDir: `${directory}/trial`,
+      name: 'trial',
+      peer: '127.0.0.1:7701',
+      clock: systemClock,
+      logger,
+    })
   } finally {
     await fs.rm(directory, { recursive: true, force: true })
   }

@@ -3,18 +3,22 @@
 import { randomBytes } from 'node:crypto'
 import { constants, existsSync, promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
+import type { KvMeta } from '../kv/types.ts'
 import type { LostCluster, MemberInfo, RaftStorage } from '../node/ports.ts'
+import type { EntryId, LogEntry } from '../raft/index.ts'
 import type { DirectoryIdentity } from '../storage/identity-file.ts'
 import { lockReadOnly } from '../storage/directory-lock.ts'
 import { CorruptionError, DataDirectoryError } from '../storage/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
 import { isFileFault } from '../storage/state-db/disk/distrust.ts'
-import { PointerFile } from '../storage/state-db/disk/pointer-file.ts'
-import { openRaftLog } from '../storage/wal/open-raft-log.ts'
+import { PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
+import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
+import { hasEntry, openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { checkAgainstLog, copyDistrusted, findDistrusted, readIntactPointer } from './distrusted-state.ts'
 import { Replay } from './replay.ts'
 import { type RestoreResult, type RestoreDestination, StagingDirectory } from './staging-directory.ts'
+import { copyVerified } from './verified-copy.ts'
 
 export interface SurvivorIdentity {
   readonly name: string
@@ -52,14 +56,30 @@ export async function withDirectoryLock<T>(path: string, work: () => Promise<T>)
   }
 }
 
+export interface DirectoryRestoreOptions {
+  readonly acceptsDistrusted?: boolean | undefined
+  readonly onProgress?: VerifyProgress | undefined
+}
+
+export interface RestoredDirectory {
+  readonly result: RestoreResult & { readonly warnings?: readonly string[] }
+  readonly source: {
+    /** The state before the log was applied. */
+    readonly meta: KvMeta
+    /** The last entry that was restored. */
+    readonly last: EntryId
+    readonly isLogDamaged: boolean
+    /** Why the member distrusted the state, if it did. */
+    readonly distrusted: string | undefined
+  }
+}
+
 /** Restores everything that the node had, including entries that may never have been committed. */
 export const restoreDirectory = (
   destination: RestoreDestination,
   path: string,
-  acceptsDistrusted = false,
-): Promise<DirectoryRestoreResult> => withDirectoryLock(path, () => restoreLocked(destination, path, acceptsDistrusted))
-
-type DirectoryRestoreResult = RestoreResult & { readonly warnings?: readonly string[] }
+  options: DirectoryRestoreOptions,
+): Promise<RestoredDirectory> => withDirectoryLock(path, () => restoreLocked(destination, path, options))
 
 const distrustWarning = (reason: string): string =>
   `the restored state passed verification, but its member had distrusted it: ${reason}` +
@@ -68,58 +88,53 @@ const distrustWarning = (reason: string): string =>
 async function restoreLocked(
   destination: RestoreDestination,
   path: string,
-  acceptsDistrusted: boolean,
-): Promise<DirectoryRestoreResult> {
+  { acceptsDistrusted = false, onProgress }: DirectoryRestoreOptions,
+): Promise<RestoredDirectory> {
+  const group = `${path}/groups/0`
   const staging = await StagingDirectory.open(destination)
   try {
-    const distrusted = acceptsDistrusted ? await copyDistrusted(`${path}/groups/0`, staging.groupPath) : undefined
-    if (distrusted === undefined) await copyState(`${path}/groups/0`, staging.groupPath)
+    const distrusted = acceptsDistrusted ? await copyDistrusted(group, staging.groupPath, onProgress) : undefined
+    if (distrusted === undefined) await copyState(group, staging.groupPath, onProgress)
     const states = await staging.openStates()
     try {
       const replay = new Replay(states.current, destination.clock)
-      const { index } = states.current.meta
+      const { meta } = states.current
       const scratch = `${staging.groupPath}/source`
-      const log = await openCopiedLog(destination, `${path}/groups/0`, scratch, index)
+      const log = await openCopiedLog(destination, group, scratch, meta.index)
       try {
-        if (distrusted !== undefined) checkAgainstLog(log, distrusted.meta, path)
-        if (log !== undefined) await replay.apply(entriesAfter(log, index, path))
-        else destination.logger.warn({}, `the log in ${path} is damaged; the entries after ${index} are lost`)
+        if (distrusted !== undefined) checkAgainstLog(log, meta, path)
+        if (log !== undefined) await replay.apply(entriesAfter(log, meta, path))
+        else destination.logger.warn({}, `the log in ${path} is damaged; the entries after ${meta.index} are lost`)
       } finally {
         await log?.close()
       }
       await fs.rm(scratch, { recursive: true, force: true })
+      const { term, index } = states.current.meta
+      const source = { meta, last: { term, index }, isLogDamaged: log === undefined, distrusted: distrusted?.reason }
       const result = await staging.finish(states, replay)
-      return distrusted === undefined ? result : { ...result, warnings: [distrustWarning(distrusted.reason)] }
+      return { source, result: { ...result, ...(distrusted && { warnings: [distrustWarning(distrusted.reason)] }) } }
     } catch (error) {
       await states.current.close()
       throw error
     }
   } catch (error) {
     await staging.abandon()
-    if (
-      !acceptsDistrusted &&
-      error instanceof DataDirectoryError &&
-      (await findDistrusted(`${path}/groups/0`)).length > 0
-    )
-      error.message += '. As a last resort, --accept-distrusted verifies and restores its distrusted state'
     throw error
   }
 }
 
-/** Copies the current state, using reflinks if the file system supports them. */
-async function copyState(from: string, to: string): Promise<void> {
-  const state = await usableState(from)
-  await copy(`${from}/state/${state}`, `${to}/state/${state}`)
-  const pointer = await new PointerFile(nodeFileSystem, from).read()
+async function copyState(from: string, to: string, onProgress: VerifyProgress | undefined): Promise<void> {
+  const pointer = await usablePointer(from)
+  const { state } = await copyVerified(`${from}/state/${pointer.state}`, `${to}/state`, {
+    maySalvage: true,
+    onProgress,
+  })
   // The log fills the empty state of a waiting member. The new node has no leader to wait for.
-  await new PointerFile(nodeFileSystem, to).write({ ...pointer!, isWaiting: false, distrusted: undefined })
+  await new PointerFile(nodeFileSystem, to).write({ ...pointer, state, isWaiting: false, distrusted: undefined })
 }
 
-/**
- * Returns the number of the current state directory. Rejects if there is none, or if the member has marked it as
- * untrusted.
- */
-export async function usableState(group: string): Promise<number> {
+/** Rejects if there is no current state, or if the member has distrusted it. */
+async function usablePointer(group: string): Promise<StatePointer> {
   const pointer = await readIntactPointer(group)
   const exists = pointer !== undefined && (await isDirectory(`${group}/state/${pointer.state}`))
   if (!exists) throw new DataDirectoryError('INCOMPLETE', `${group} has no state, or no intact pointer file`)
@@ -127,11 +142,8 @@ export async function usableState(group: string): Promise<number> {
   const isEmpty = isWaiting === true && pointer.distrusted?.state !== state
   const [distrusted] = isEmpty ? [] : await findDistrusted(group)
   if (distrusted !== undefined)
-    throw new DataDirectoryError(
-      'INCOMPLETE',
-      `the state in ${group} is not trusted: ${distrusted.reason}. Use the directory of another member`,
-    )
-  return state
+    throw new DataDirectoryError('INCOMPLETE', `the state in ${group} is not trusted: ${distrusted.reason}`)
+  return pointer
 }
 
 const isDirectory = (path: string): Promise<boolean> =>
@@ -141,7 +153,7 @@ const isDirectory = (path: string): Promise<boolean> =>
   )
 
 const copy = (from: string, to: string): Promise<void> =>
-  fs.cp(from, to, { recursive: true, mode: constants.COPYFILE_FICLONE })
+  fs.cp(from, to, { recursive: true, dereference: true, mode: constants.COPYFILE_FICLONE })
 
 /** Opens a copy of the log. Returns undefined if the log is missing or corrupt, but the state is not empty. */
 export async function openCopiedLog(
@@ -169,19 +181,15 @@ export async function openCopiedLog(
 }
 
 /**
- * Returns the entries after `applied`, or none if the state is ahead of the log. Throws if there is a gap between the
- * state and the log.
+ * Returns the entries that continue the state. Throws if there is a gap between the state and the log. After a crash
+ * during the installation of a snapshot, the log may end earlier, or have entries of a former leader. It then has none.
  */
-export function entriesAfter(
-  log: RaftStorage,
-  applied: number,
-  path: string,
-): RaftStorage['recovered']['tail']['entries'] {
-  const { prev, entries } = log.recovered.tail
-  if (prev.index > applied)
+function entriesAfter(log: RaftStorage, applied: EntryId, path: string): readonly LogEntry[] {
+  const { tail } = log.recovered
+  if (tail.prev.index > applied.index)
     throw new DataDirectoryError(
       'INCOMPLETE',
-      `the log in ${path} starts after entry ${prev.index}, but its state ends at entry ${applied}: the node was waiting for a snapshot. Use the directory of another member`,
+      `the log in ${path} starts after entry ${tail.prev.index}, but its state ends at entry ${applied.index}: the node was waiting for a snapshot`,
     )
-  return entries.slice(applied - prev.index)
+  return hasEntry(tail, applied) ? tail.entries.slice(applied.index - tail.prev.index) : []
 }

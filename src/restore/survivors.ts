@@ -1,22 +1,25 @@
-// Compares the surviving data directories of a cluster that has lost its quorum. The one with the most up-to-date log
-// is the best source for a restore.
+// Compares the surviving data directories of a cluster that has lost its quorum. Each is restored into a temporary
+// directory, so that exactly those count as usable that `quorate restore` accepts.
 import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import type { Logger as PinoLogger } from 'pino'
+import { asError } from '../lib/errors.ts'
 import { hashToHex } from '../lib/hash.ts'
 import type { EntryId } from '../raft/index.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { isFileFault } from '../storage/state-db/disk/distrust.ts'
-import { peekState } from '../storage/state-db/index.ts'
-import { checkAgainstLog, copyDistrusted } from './distrusted-state.ts'
+import { withoutAdvice } from '../storage/state-db/format/errors.ts'
+import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
+import { findDistrusted } from './distrusted-state.ts'
+import { dryRunRestore } from './dry-run.ts'
 import {
-  entriesAfter,
   openCopiedLog,
   readSurvivorIdentity,
-  usableState,
+  restoreDirectory,
   withDirectoryLock,
   type SurvivorIdentity,
 } from './from-directory.ts'
+import { resolveSource } from './store-sources.ts'
 
 export interface SurvivorState extends SurvivorIdentity {
   readonly path: string
@@ -32,59 +35,104 @@ export interface SurvivorState extends SurvivorIdentity {
   readonly distrusted: string | undefined
 }
 
-/** As a last resort, it reads a state that was distrusted because of a fault in its files, but passes verification. */
-export async function readSurvivorState(
-  path: string,
-  logger: PinoLogger,
-  isLastResort = false,
-): Promise<SurvivorState> {
-  const survivor = await readSurvivorIdentity(path)
-  return await withDirectoryLock(path, () => readLocked(path, survivor, logger, isLastResort))
+/** An unusable directory. It is reported but not fatal, because another directory may suffice. */
+export interface RejectedSurvivor {
+  readonly path: string
+  readonly reason: string
+  readonly clusterId: string | undefined
+  /** The latest entry in its log or state, if either can be read. */
+  readonly last: EntryId | undefined
 }
 
-async function readLocked(
-  path: string,
-  survivor: SurvivorIdentity,
+/** `given` is the directory of a node, or of a machine that has a node in `store`. */
+export async function examineSurvivor(
+  given: string,
+  store: string,
   logger: PinoLogger,
-  isLastResort: boolean,
-): Promise<SurvivorState> {
+  onProgress?: VerifyProgress,
+): Promise<SurvivorState | RejectedSurvivor> {
+  let path: string | undefined
+  let clusterId: string | undefined
+  const seen: EntryId[] = []
+  const observe: VerifyProgress = (keys, meta) => {
+    if (seen.at(-1)?.index !== meta.index) seen.push({ term: meta.term, index: meta.index })
+    onProgress?.(keys, meta)
+  }
+  try {
+    path = await resolveSource(given, store)
+    const identity = await readSurvivorIdentity(path)
+    clusterId = identity.clusterId
+    return { ...identity, ...(await tryRestore(path, observe)) }
+  } catch (error) {
+    const reason = damageOf(error)
+    const inLog = path === undefined ? undefined : await lastInLog(path, logger).catch((next) => void damageOf(next))
+    const known = [...seen, ...(inLog === undefined ? [] : [inLog])].map((last) => ({ last }))
+    return { path: given, reason, clusterId, last: mostUpToDate(known)?.last }
+  }
+}
+
+/** As a last resort, it uses a state that was distrusted because of a fault in its files, but passes verification. */
+async function tryRestore(
+  path: string,
+  onProgress: VerifyProgress,
+): Promise<Omit<SurvivorState, keyof SurvivorIdentity>> {
+  const attempt = (acceptsDistrusted: boolean) =>
+    dryRunRestore((destination) => restoreDirectory(destination, path, { acceptsDistrusted, onProgress }))
+  const { source } = await attempt(false).catch(async (error: unknown) => {
+    damageOf(error)
+    if ((await findDistrusted(`${path}/groups/0`)).length === 0) throw error
+    return await attempt(true)
+  })
+  const { meta, last, isLogDamaged, distrusted } = source
+  if (distrusted !== undefined && !isFileFault(distrusted))
+    throw new DataDirectoryError('INCOMPLETE', `its state was distrusted, and may be wrong: ${distrusted}`)
+  const { term, index, revision, liveKeys: keys, digest } = meta
+  const applied = { term, index }
+  return { path, last, isLogDamaged, applied, revision, keys, digest: hashToHex(digest.live), distrusted }
+}
+
+async function lastInLog(path: string, logger: PinoLogger): Promise<EntryId | undefined> {
   const scratch = await fs.mkdtemp(`${tmpdir()}/quorate-recover-`)
   try {
-    const group = `${path}/groups/0`
-    const distrusted = isLastResort ? await copyDistrusted(group, scratch) : undefined
-    if (distrusted === undefined) await usableState(group)
-    else if (!isFileFault(distrusted.reason))
-      throw new DataDirectoryError('INCOMPLETE', `its state was distrusted, and may be wrong: ${distrusted.reason}`)
-    const { term, index, revision, liveKeys, digest } = distrusted?.meta ?? (await peekState(group, `${scratch}/state`))
-    const applied = { term, index }
-    const log = await openCopiedLog({ logger }, group, scratch, index)
-    try {
-      if (distrusted !== undefined) checkAgainstLog(log, applied, path)
-      const last = log && entriesAfter(log, index, path).at(-1)
-      return {
-        ...survivor,
-        path,
-        last: last === undefined ? applied : { term: last.term, index: last.index },
-        isLogDamaged: log === undefined,
-        applied,
-        revision,
-        keys: liveKeys,
-        digest: hashToHex(digest.live),
-        distrusted: distrusted?.reason,
-      }
-    } finally {
-      await log?.close()
-    }
+    const log = await withDirectoryLock(path, () => openCopiedLog({ logger }, `${path}/groups/0`, scratch, Infinity))
+    await log?.close()
+    return log?.recovered.tail.prev
   } finally {
     await fs.rm(scratch, { recursive: true, force: true })
   }
 }
 
-/** Compares logs as Raft does: the one with the higher last term is more up to date, or else the longer one. */
-const isLater = (a: EntryId, b: EntryId): boolean => a.term > b.term || (a.term === b.term && a.index > b.index)
+const NO_SPACE: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'DISK_FULL', 'SHORT_WRITE'])
+const NOT_DAMAGE: ReadonlySet<unknown> = new Set(['LOCKED', 'INTERRUPTED', 'EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN'])
 
-export const mostUpToDate = (all: readonly SurvivorState[]): SurvivorState | undefined =>
-  all.reduce<SurvivorState | undefined>(
+/** LevelDB's errors have only the text of the system's error. */
+const isTemporaryDirectoryFault = ({ code, syscall, message, cause }: NodeJS.ErrnoException): boolean =>
+  syscall === 'mkdtemp' ||
+  NO_SPACE.has(code) ||
+  /No space left on device|Disk quota exceeded/.test(message) ||
+  (cause instanceof Error && isTemporaryDirectoryFault(cause))
+
+/**
+ * Describes the damage, without advice. Throws if the error says nothing about the directory, because skipping it could
+ * lose writes.
+ */
+function damageOf(thrown: unknown): string {
+  const error: NodeJS.ErrnoException = asError(thrown)
+  if (isTemporaryDirectoryFault(error))
+    throw new DataDirectoryError(
+      'NOT_WRITABLE',
+      `a trial restore in ${tmpdir()} failed: ${error.message}. Set TMPDIR to a directory with space for the largest data directory`,
+      error,
+    )
+  if (NOT_DAMAGE.has(error.code)) throw error
+  return withoutAdvice(error)
+}
+
+/** Compares logs as Raft does: the one with the higher last term is more up to date, or else the longer one. */
+export const isLater = (a: EntryId, b: EntryId): boolean => a.term > b.term || (a.term === b.term && a.index > b.index)
+
+export const mostUpToDate = <T extends { readonly last: EntryId }>(all: readonly T[]): T | undefined =>
+  all.reduce<T | undefined>(
     (best, next) => (best === undefined || isLater(next.last, best.last) ? next : best),
     undefined,
   )

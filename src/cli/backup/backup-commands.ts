@@ -35,7 +35,7 @@ and leases are restored, but locks and sessions are not. Revisions and fencing t
 cluster issued, so that watches and caches detect the restore.
 
 SOURCE is a backup file, a directory or bucket of scheduled backups (quorate serve --backup-to), or the data directory
-of a stopped node (see quorate recover).
+of a stopped node (see quorate recover). A data directory is copied and verified, and is never modified.
 
 With --store, the result replaces that store, and --data-dir and --name are those of one of the cluster's machines,
 which may be running. The store's other machines join automatically. Until the restore takes effect, writes go to the
@@ -56,8 +56,9 @@ const RECOVER_HELP = `
 Use this command after a majority of the nodes is permanently lost. Copy all surviving data directories to one machine
 and pass them as arguments. They are not modified.
 
-It verifies distrusted states in the temporary directory, and offers them only as a last resort. It never recommends a
-state that differed from the majority's, or that an operator distrusted.
+It restores each directory into the temporary directory (TMPDIR) as a trial, and recommends only one that passes. It
+offers distrusted states only as a last resort, and never one that differed from the majority's, or that an operator
+distrusted. If no directory is usable, it exits with 1; restore a backup then.
 
 Examples:
   quorate recover /mnt/n1 /mnt/n3

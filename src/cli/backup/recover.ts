@@ -1,14 +1,22 @@
 // `quorate recover`: after a permanent loss of quorum, compares the surviving data directories and prints the command
-// that restores the most recent one.
+// that restores the most recent usable one.
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
+import { shellQuote } from '../../platform/shell.ts'
 import { createLogger } from '../../server/observability/logger.ts'
 import { asMachines, checkMembersUnreachable } from '../../restore/lost-members.ts'
-import { resolveSource, storeOfDirectory } from '../../restore/store-sources.ts'
-import { mostUpToDate, readSurvivorState, type SurvivorState } from '../../restore/survivors.ts'
-import { DAMAGE_ADVICE } from '../../storage/errors.ts'
+import { storeOfDirectory } from '../../restore/store-sources.ts'
+import {
+  examineSurvivor,
+  isLater,
+  mostUpToDate,
+  type RejectedSurvivor,
+  type SurvivorState,
+} from '../../restore/survivors.ts'
+import type { VerifyProgress } from '../../storage/state-db/snapshots/state-check.ts'
 import { logDestination, reportFileError } from './backup.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
+import { ProgressLine } from '../shared/progress.ts'
 import { tableText } from '../shared/table.ts'
 
 const HEAD = ['DIRECTORY', 'NODE', 'LAST ENTRY', 'APPLIED', 'REVISION', 'KEYS', 'DIGEST']
@@ -18,20 +26,24 @@ export interface RecoverOptions {
   readonly json?: true
 }
 
+export const RESTORE_A_BACKUP = 'restore a backup; see docs/operations/backups.md#restore'
+
 const STORE_REMEDY = 'If it has a quorum, use "quorate store move" instead. Otherwise stop these machines first'
 
 export async function recover(io: DataIo, paths: readonly string[], options: RecoverOptions): Promise<void> {
   const { store: wanted = MAIN_STORE } = options
   try {
-    const { all, damaged } = await readAll(io, paths, wanted)
+    const { all, rejected } = await readAll(io, paths, wanted)
     const best = mostUpToDate(all.filter(({ distrusted }) => distrusted === undefined)) ?? mostUpToDate(all)
     if (best === undefined)
       throw new CommandFailure(
         'DAMAGED',
         EXIT.notApplied,
-        `${damaged.map(describe).join('; ')}; without a usable directory, restore a backup`,
+        `${rejected.map(describe).join('; ')}; without a usable directory, ${RESTORE_A_BACKUP}`,
       )
-    const foreign = all.find(({ clusterId }) => clusterId !== best.clusterId)
+    const foreign = [...all, ...rejected].find(
+      ({ clusterId = best.clusterId, last }) => last && clusterId !== best.clusterId,
+    )
     if (foreign !== undefined)
       throw new CommandFailure(
         'OTHER_CLUSTER',
@@ -45,8 +57,12 @@ export async function recover(io: DataIo, paths: readonly string[], options: Rec
     const command = restoreCommand(best, store)
     const latest = mostUpToDate([best, ...all])!
     const newer = latest === best ? undefined : { path: latest.path, command: restoreCommand(latest, store) }
+    const damaged = rejected.map((one) => ({ ...one, hasLaterEntries: isLater(one.last ?? best.last, best.last) }))
+    const ahead = damaged.filter(({ hasLaterEntries }) => hasLaterEntries)
     const advice =
-      recoveryAdvice(best, command, latest === best) + (newer === undefined ? '' : newerAdvice(latest, newer.command))
+      recoveryAdvice(best, command, ahead.length > 0 ? 'usable state' : latest === best ? 'entry' : 'trusted state') +
+      (newer === undefined ? '' : newerAdvice(latest, newer.command)) +
+      aheadAdvice(ahead)
     if (options.json === true) await writeJson(io, { best: best.path, command, newer, directories: all, damaged })
     else
       await write(
@@ -67,35 +83,38 @@ async function readAll(io: DataIo, paths: readonly string[], store: string) {
     destination: logDestination(io),
   })
   const all: SurvivorState[] = []
-  const damaged: Damaged[] = []
+  const rejected: RejectedSurvivor[] = []
   for (const path of paths) {
-    await resolveSource(path, store)
-      .then((node) => readSurvivorState(node, logger).catch(() => readSurvivorState(node, logger, true)))
-      .then(
-        (remains) => all.push(remains),
-        (error: unknown) => damaged.push({ path, reason: damageReason(error) }),
-      )
+    const found = await withVerifyProgress(io, ` (${printable(path)})`, (onProgress) =>
+      examineSurvivor(path, store, logger, onProgress),
+    )
+    if ('reason' in found) rejected.push(found)
+    else all.push(found)
   }
-  return { all, damaged }
+  return { all, rejected }
 }
 
-/** An unusable directory. It is reported but not fatal, because another directory may suffice. */
-interface Damaged {
-  readonly path: string
-  readonly reason: string
+/** Shows a progress line for each state that `work` verifies. `detail` is appended to it. */
+export async function withVerifyProgress<T>(
+  io: DataIo,
+  detail: string,
+  work: (onProgress: VerifyProgress) => Promise<T>,
+): Promise<T> {
+  let line: ProgressLine | undefined
+  try {
+    return await work((keys, { liveKeys: total }) => {
+      if (keys === 0 || keys >= total) {
+        void line?.end()
+        line = new ProgressLine(io.stderr, { verb: 'verified', unit: 'keys', total })
+      }
+      if (keys < total) line?.update(keys, detail)
+    })
+  } finally {
+    await line?.end()
+  }
 }
 
-const describe = ({ path, reason }: Damaged): string => printable(`${path} cannot be used: ${reason}`)
-
-/**
- * Describes the damage, omitting advice that only applies to starting a node. Rethrows errors that do not indicate
- * damage.
- */
-function damageReason(error: unknown): string {
-  const { code, message, reason } = error as { readonly code?: unknown; readonly message: string; reason?: string }
-  if (typeof code !== 'string' || code === 'LOCKED') throw error
-  return reason ?? message.replace(DAMAGE_ADVICE, '').trim()
-}
+const describe = ({ path, reason }: RejectedSurvivor): string => printable(`${path} cannot be used: ${reason}`)
 
 const rowOf = ({
   path,
@@ -123,20 +142,30 @@ function restoreCommand({ path, name, members, distrusted }: SurvivorState, stor
     .map((member) => member.name)
     .join(',')
   const machine = machineOfMember(store, name)
+  const source = shellQuote(path.startsWith('-') ? `./${path}` : path)
   const destination =
     store === MAIN_STORE
-      ? `--data-dir NEW --name ${name} --peer-advertise ${peer}`
+      ? `--data-dir NEW --name ${name} --peer-advertise ${shellQuote(peer)}`
       : `--store ${store} --data-dir DATA_DIR_OF_${machine} --name ${machine}`
-  return `quorate restore ${path} ${destination} --dead ${dead} --accept-loss${distrusted === undefined ? '' : ' --accept-distrusted'}`
+  return `quorate restore ${source} ${destination} --dead ${dead} --accept-loss${distrusted === undefined ? '' : ' --accept-distrusted'}`
 }
 
-const recoveryAdvice = ({ name, path, distrusted }: SurvivorState, command: string, isLatest: boolean): string =>
+const recoveryAdvice = ({ name, path, distrusted }: SurvivorState, command: string, latest: string): string =>
   (distrusted === undefined
-    ? `${name} has the latest ${isLatest ? 'entry' : 'trusted state'}. If a majority of the nodes can still be started, start them instead; no data is lost that way.\n`
-    : `No directory has a trusted state. ${name} has the latest entry, and its state passes verification, but was distrusted: ${printable(distrusted)}\n` +
+    ? `${name} has the latest ${latest}. If a majority of the nodes can still be started, start them instead; no data is lost that way.\n`
+    : `No directory has a trusted state. ${name} has the latest ${latest}, and its state passes verification, but was distrusted: ${printable(distrusted)}\n` +
       'If another member still has its state, start all nodes instead.\n') +
   `Otherwise restore from ${printable(path)}. Writes that were stored only on the lost nodes cannot be recovered:\n\n  ${printable(command)}\n`
 
 const newerAdvice = ({ name, distrusted }: SurvivorState, command: string): string =>
   `\n${name} has later entries, which that command would lose. Its state passes verification, but was distrusted: ${printable(distrusted!)}\n` +
   `To restore it instead:\n\n  ${printable(command)}\n`
+
+const aheadAdvice = (ahead: readonly RejectedSurvivor[]): string =>
+  ahead
+    .map(
+      ({ path, last }) =>
+        `\n${printable(path)} has later entries, up to ${last!.index} (term ${last!.term}), but cannot be used. ` +
+        'Keep it, and check whether a backup has those writes.\n',
+    )
+    .join('')

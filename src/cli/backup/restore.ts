@@ -6,6 +6,7 @@ import { systemClock } from '../../system-clock.ts'
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import { readAdminToken } from '../../server/config/admin-token.ts'
 import { asMachines, checkMembersDead, lostClustersOf } from '../../restore/lost-members.ts'
+import { findDistrusted } from '../../restore/distrusted-state.ts'
 import { restoreBackup } from '../../restore/from-backup.ts'
 import { restoreDirectory, readSurvivorIdentity } from '../../restore/from-directory.ts'
 import type { ArchiveRestoreResult } from '../../restore/from-archive.ts'
@@ -13,6 +14,8 @@ import { timeText } from '../../restore/recovery-target.ts'
 import type { RestoreResult, RestoreDestination } from '../../restore/staging-directory.ts'
 import { resolveSource, storeOfDirectory } from '../../restore/store-sources.ts'
 import { createLogger } from '../../server/observability/logger.ts'
+import { CorruptionError, DataDirectoryError } from '../../storage/errors.ts'
+import { StateCorruptionError, withoutAdvice } from '../../storage/state-db/format/errors.ts'
 import {
   isArchive,
   missingZoneWarnings,
@@ -21,6 +24,7 @@ import {
   type RestoreTargetOptions,
 } from './archive.ts'
 import { verifyChecksums, logDestination, openBackup, reportFileError, toCommandFailure } from './backup.ts'
+import { RESTORE_A_BACKUP, withVerifyProgress } from './recover.ts'
 import { checkRestorable, restoreStore, waitForRestored, type KnownTarget } from './restore-store.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -146,7 +150,7 @@ async function restoreFrom(
     )
   const isDirectory = (await fs.stat(source)).isDirectory()
   return isDirectory
-    ? await fromDirectory(destination, source, options)
+    ? await fromDirectory(io, destination, source, options)
     : await fromFile(io, destination, source, options)
 }
 
@@ -199,6 +203,7 @@ async function asSuccessorOf(
 }
 
 async function fromDirectory(
+  io: DataIo,
   destination: RestoreDestination,
   path: string,
   options: RestoreOptions,
@@ -212,7 +217,28 @@ async function fromDirectory(
       `the directory of one node may lack writes that the lost cluster acknowledged. Compare the surviving directories with "quorate recover". ` +
         'To restore from this one, add --accept-loss',
     )
-  return await restoreDirectory(next, path, options.acceptDistrusted)
+  const { acceptDistrusted: acceptsDistrusted } = options
+  try {
+    const { result } = await withVerifyProgress(io, '', (onProgress) =>
+      restoreDirectory(next, path, { acceptsDistrusted, onProgress }),
+    )
+    return result
+  } catch (error) {
+    throw await withRemedy(error, path, options)
+  }
+}
+
+/** Tells the user what to restore instead of an unusable directory. */
+async function withRemedy(error: unknown, path: string, { acceptDistrusted }: RestoreOptions): Promise<unknown> {
+  const isIncomplete = error instanceof DataDirectoryError && error.code === 'INCOMPLETE'
+  if (!isIncomplete && !(error instanceof StateCorruptionError) && !(error instanceof CorruptionError)) return error
+  const hasLastResort = acceptDistrusted !== true && (await findDistrusted(`${path}/groups/0`)).length > 0
+  return new CommandFailure(
+    error.code,
+    EXIT.notApplied,
+    `${withoutAdvice(error)}. Use the directory of another member, or ${RESTORE_A_BACKUP}` +
+      (hasLastResort ? '. As a last resort, --accept-distrusted verifies and restores its distrusted state' : ''),
+  )
 }
 
 function adminTokenHashOf({ adminTokenFile }: RestoreOptions): string | undefined {

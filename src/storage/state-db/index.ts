@@ -15,7 +15,6 @@ import type { TornStateOptions } from './torn-state.ts'
 import { keepFilesUnmapped } from './disk/unmapped-files.ts'
 
 export { openFileShare, staggeredBufferSize } from './disk/leveldb-engine.ts'
-export { peekState } from './disk/peek.ts'
 export { SnapshotStreamError, StateCorruptionError, StateDirectoryError } from './format/errors.ts'
 
 const MiB = 1024 * 1024

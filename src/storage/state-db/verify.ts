@@ -1,36 +1,36 @@
 // Verifies an offline state completely: its batch markers, its digest, and the checksum of every record.
 import type { KvMeta } from '../../kv/types.ts'
 import { DecodeError } from '../../lib/bytes.ts'
-import { nodeFileSystem } from '../node-file-system.ts'
 import { EngineLimiter } from './disk/engine-limiter.ts'
 import { scanRows, type EngineStore } from './disk/engine.ts'
-import { LEVELDB_DEFAULTS, LevelDbStore } from './disk/leveldb-engine.ts'
 import { readTrustedMeta, recoverWrites } from './disk/stored-state.ts'
 import { StateCorruptionError } from './format/errors.ts'
-import { recordsAfter } from './format/keys.ts'
+import { KEYSPACE, keyspaceRange, recordsAfter } from './format/keys.ts'
 import { decodeRecord } from './format/record-codec.ts'
-import { checkState, type DigestShares } from './snapshots/state-check.ts'
+import { openValue } from './format/stored-value.ts'
+import { checkState, type VerifyOptions } from './snapshots/state-check.ts'
 
 const ROWS_PER_CALL = 256
 
-/** Verifies state 1 in `group`. That must be a copy, because opening writes to it. `where` names the original. */
-export const verifyState = (group: string, where: string, shares: DigestShares): Promise<KvMeta> =>
-  verifyStored(new LevelDbStore(`${group}/state`, nodeFileSystem, LEVELDB_DEFAULTS), 1, where, shares)
-
+/** The state must be a copy, because opening writes to it. `where` names the original. */
 export async function verifyStored(
   store: EngineStore,
   number: number,
   where: string,
-  shares: DigestShares,
+  options: VerifyOptions,
 ): Promise<KvMeta> {
   const engine = await store.open(number, 'existing')
   const limiter = new EngineLimiter()
   try {
     await recoverWrites(engine, limiter, where)
     const { meta } = await readTrustedMeta(engine, limiter, where)
-    await checkState({ ...shares, engine, limiter, where }, meta)
+    options.onProgress?.(0, meta)
+    await checkState({ ...options, engine, limiter, where }, meta)
     for await (const rows of scanRows(engine, limiter, recordsAfter(0), ROWS_PER_CALL))
       for (const [key, stored] of rows) decodeRecord(key, stored)
+    // These include the purge lists, without which history cannot be removed.
+    for await (const rows of scanRows(engine, limiter, keyspaceRange(KEYSPACE.node), ROWS_PER_CALL))
+      for (const [key, stored] of rows) openValue(key, stored)
     return meta
   } catch (error) {
     throw error instanceof DecodeError ? new StateCorruptionError(where, error.message, error) : error

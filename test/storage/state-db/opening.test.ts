@@ -6,7 +6,6 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { keepLogs, releaseLogs } from '../../../src/storage/state-db/disk/leveldb-logs.ts'
-import { peekState } from '../../../src/storage/state-db/index.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { latestOf, levelFixture, textOf, Writer } from './support.ts'
 
@@ -167,7 +166,6 @@ describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
         const at = prng.between(1, prng.pick([7, record.length - 9]))
         return record.fill(prng.pick([0, 0, 0xa5]), ...prng.pick([[at], [0, at], [at, at + 8]]))
       })
-      expect((await peekState(fixture.directory, `${fixture.directory}/peek-${round}`)).digest).toEqual(meta.digest)
       await expectIntact({ mayRepair: prng.chance(1, 2), isInLog: async () => true }, `round ${round}`)
       expect(stateNumbers()).toHaveLength(1)
     }
@@ -183,7 +181,6 @@ describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
   test('is not repaired if an intact record follows the damage', async () => {
     await tear((record) => Buffer.concat([Buffer.from(record).fill(0, 9), record]))
     await expectRejected('STATE_CORRUPTION')
-    await expect(peekState(fixture.directory, `${fixture.directory}/peek`)).rejects.toThrow('is corrupt after byte')
   })
 
   test('is not opened if a damaged length hides the rest of its manifest', async () => {

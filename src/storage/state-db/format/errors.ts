@@ -7,13 +7,20 @@ export class StateCorruptionError extends Error {
   readonly code = 'STATE_CORRUPTION'
   /** The message without the advice. */
   readonly reason: string
+  /** What is wrong, without the location. */
+  readonly detail: string
 
   constructor(where: string, what: string, cause?: unknown) {
     const reason = `the state in ${where} is damaged: ${what}`
     super(`${reason}. This node must not use it. ${DAMAGE_ADVICE}`, { cause })
     this.reason = reason
+    this.detail = what
   }
 }
+
+/** The message of an error about damage, without the advice that applies only to starting a node. */
+export const withoutAdvice = (error: Error): string =>
+  error instanceof StateCorruptionError ? error.reason : error.message.replace(`. ${DAMAGE_ADVICE}`, '')
 
 /** The directory has no state that this release can use. Nothing was changed. */
 export class StateDirectoryError extends Error {

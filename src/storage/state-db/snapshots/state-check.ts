@@ -24,7 +24,14 @@ export interface DigestShares {
   readonly rowDigest: RowDigest
 }
 
-export interface CheckedState extends DigestShares {
+/** Receives the number of keys that have been verified so far, and the metadata of their state. */
+export type VerifyProgress = (keys: number, meta: KvMeta) => void
+
+export interface VerifyOptions extends DigestShares {
+  readonly onProgress?: VerifyProgress | undefined
+}
+
+export interface CheckedState extends VerifyOptions {
   readonly engine: Engine
   /** Runs each engine call. */
   readonly limiter: EngineCallRunner
@@ -60,8 +67,13 @@ export class LiveSum {
 export async function checkState(state: CheckedState, meta: KvMeta): Promise<void> {
   const { engine, limiter, where, rowDigest } = state
   const live = new LiveSum()
+  let checked = 0
   for await (const rows of scanRows(engine, limiter, keyspaceRange(KEYSPACE.pointers), ROWS_PER_CALL)) {
-    for (const keys of portionsOf(rows)) for (const share of await sharesOf(state, keys)) live.addKey(share)
+    for (const keys of portionsOf(rows)) {
+      const shares = await sharesOf(state, keys)
+      for (const share of shares) live.addKey(share)
+      state.onProgress?.((checked += shares.length), meta)
+    }
   }
   for await (const rows of readRows(engine, limiter, where))
     for (const [key, value] of rows) live.addRow(rowDigest(key, value))

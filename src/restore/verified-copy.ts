@@ -1,0 +1,69 @@
+// Copies a state of a stopped node, and verifies the copy. LevelDB aborts on some kinds of damage, such as a zeroed
+// page, so a child process reads the copy first.
+import { once } from 'node:events'
+import { promises as fs, statSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import type { KvMeta } from '../kv/types.ts'
+import { packageFile } from '../package-root.ts'
+import { forkChild } from '../platform/fork-child.ts'
+import { SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
+import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
+import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
+import type { VerifyMessage, VerifyOutcome, VerifyTask } from './verify-main.ts'
+
+/** Built from verify-main.ts. */
+const PROGRAM = 'dist/bundle/verify.js'
+
+/** The signals and exit codes that do not indicate a crash in native code, and thus say nothing about the state. */
+const INTERRUPTIONS: ReadonlySet<unknown> = new Set(['SIGKILL', 'SIGTERM', 'SIGINT', 'SIGHUP', 0, 1])
+
+export interface VerifiedCopy {
+  /** The number of the copy. Opening it removes any others. */
+  readonly state: number
+  readonly meta: KvMeta
+}
+
+export interface CopyOptions {
+  /** Drop the history if it is damaged. Otherwise, any damage is an error. */
+  readonly maySalvage: boolean
+  readonly onProgress: VerifyProgress | undefined
+}
+
+/** Copies the state in `path` into the new directory `states`, using reflinks if the file system supports them. */
+export async function copyVerified(path: string, states: string, options: CopyOptions): Promise<VerifiedCopy> {
+  const copy = `${states}/1`
+  // Through a copied link, opening the copy would change the original.
+  await fs.cp(path, copy, { recursive: true, dereference: true, mode: fs.constants.COPYFILE_FICLONE })
+  await fs.rm(`${copy}/${SET_ASIDE.reasonFile}`, { force: true })
+  for (const manifest of await manifestsWithoutCurrent(copy))
+    await fs.writeFile(join(dirname(manifest), 'CURRENT'), `${basename(manifest)}\n`)
+  let outcome = await runChild(states, 'verify', options)
+  if (outcome.kind !== 'passed' && options.maySalvage) outcome = await runChild(states, 'salvage', options)
+  if (outcome.kind === 'passed') return outcome
+  if (outcome.kind === 'damaged') throw new StateCorruptionError(path, outcome.detail.replaceAll(copy, path))
+  throw Object.assign(new Error(outcome.message.replaceAll(copy, path)), { code: outcome.code })
+}
+
+/** LevelDB's file CURRENT holds only the name of the manifest. Partitions with a suffix are not in use. */
+export async function manifestsWithoutCurrent(state: string): Promise<string[]> {
+  const names = (await fs.readdir(state, { recursive: true })).filter((name) => /^[^.]*MANIFEST-\d+$/.test(name))
+  return names
+    .map((name) => join(state, name))
+    .filter((path) => (statSync(join(dirname(path), 'CURRENT'), { throwIfNoEntry: false })?.size ?? 0) === 0)
+}
+
+async function runChild(states: string, task: VerifyTask, { onProgress }: CopyOptions): Promise<VerifyOutcome> {
+  const child = forkChild(packageFile(PROGRAM), [states, task], { execArgv: [], serialization: 'advanced' })
+  let outcome: VerifyOutcome | undefined
+  child.on('message', (message: VerifyMessage) => {
+    if (message.kind === 'progress') onProgress?.(message.keys, message.meta)
+    else outcome = message
+  })
+  const [exitCode, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null]
+  if (outcome !== undefined) return outcome
+  const end = signal ?? `exit code ${exitCode}`
+  if (!INTERRUPTIONS.has(signal ?? exitCode)) return { kind: 'damaged', detail: `reading it crashes LevelDB (${end})` }
+  throw Object.assign(new Error(`the process that verifies the state has stopped (${end}); try again`), {
+    code: 'INTERRUPTED',
+  })
+}

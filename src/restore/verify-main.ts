@@ -1,0 +1,52 @@
+// The child process of verified-copy.ts. It verifies or salvages state 1 in a directory of copies.
+import { recordHash, rowHash } from '../kv/digest.ts'
+import type { KvMeta } from '../kv/types.ts'
+import { DecodeError } from '../lib/bytes.ts'
+import { asError } from '../lib/errors.ts'
+import { nodeFileSystem } from '../storage/node-file-system.ts'
+import { LEVELDB_DEFAULTS, LevelDbStore } from '../storage/state-db/disk/leveldb-engine.ts'
+import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
+import { salvageState } from '../storage/state-db/salvage.ts'
+import { verifyStored } from '../storage/state-db/verify.ts'
+import { systemClock } from '../system-clock.ts'
+
+export type VerifyTask = 'verify' | 'salvage'
+
+export type VerifyOutcome =
+  /** `state` is the number of the copy that has passed. */
+  | { readonly kind: 'passed'; readonly state: number; readonly meta: KvMeta }
+  | { readonly kind: 'damaged'; readonly detail: string }
+  | { readonly kind: 'failed'; readonly code: string; readonly message: string }
+
+export type VerifyMessage = VerifyOutcome | { readonly kind: 'progress'; readonly keys: number; readonly meta: KvMeta }
+
+const PROGRESS_EVERY_MS = 100
+let reportedAtMs = -Infinity
+
+function onProgress(keys: number, meta: KvMeta): void {
+  if (systemClock.now() - reportedAtMs < PROGRESS_EVERY_MS) return
+  reportedAtMs = systemClock.now()
+  process.send!({ kind: 'progress', keys, meta } satisfies VerifyMessage)
+}
+
+async function run(directory: string, task: VerifyTask): Promise<VerifyOutcome> {
+  const store = new LevelDbStore(directory, nodeFileSystem, LEVELDB_DEFAULTS)
+  const options = { recordDigest: recordHash, rowDigest: rowHash, clock: systemClock, onProgress }
+  for (const leftover of await store.list()) if (leftover > 1) await store.remove(leftover)
+  const state = (await store.isTorn(1)) ? 2 : 1
+  if (state === 2) await store.copy(1, 2, 'repairing')
+  if (task === 'salvage') return { kind: 'passed', state: state + 1, meta: await salvageState(store, state, options) }
+  return { kind: 'passed', state, meta: await verifyStored(store, state, store.describe(state), options) }
+}
+
+function outcomeOf(error: Error & { readonly code?: unknown }): VerifyOutcome {
+  if (error instanceof StateCorruptionError) return { kind: 'damaged', detail: error.detail }
+  const { code, message } = error
+  const isDamage = error instanceof DecodeError || typeof code !== 'string' || code === 'ENOENT'
+  return isDamage ? { kind: 'damaged', detail: message } : { kind: 'failed', code, message }
+}
+
+process.on('disconnect', () => process.exit())
+void run(process.argv[2]!, process.argv[3] as VerifyTask)
+  .catch((error: unknown) => outcomeOf(asError(error)))
+  .then((outcome) => process.send!(outcome, () => process.disconnect()))

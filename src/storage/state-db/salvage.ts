@@ -1,0 +1,75 @@
+// Salvages a state whose history is damaged. It transfers a snapshot that has only the latest record of each key, so
+// the result has passed the checks of any snapshot and shares no file with the damaged state. Historical reads would
+// fail on it, so it is only for a restore, which discards the history.
+import { firstIndex } from '../../lib/first-index.ts'
+import type { KvMeta } from '../../kv/types.ts'
+import type { Clock } from '../../node/ports.ts'
+import { EngineLimiter } from './disk/engine-limiter.ts'
+import { scanRows, type Engine, type EngineRow, type EngineStore } from './disk/engine.ts'
+import { readStoredMeta, recoverWrites } from './disk/stored-state.ts'
+import { corruptionAt } from './format/decode-stored.ts'
+import { isRecordKey, KEYSPACE, keyspaceRange, recordKey } from './format/keys.ts'
+import { decodePointer } from './format/record-codec.ts'
+import { StateReceiver } from './snapshots/snapshot-receiver.ts'
+import { OpenSnapshots } from './snapshots/snapshot-sender.ts'
+import type { VerifyOptions } from './snapshots/state-check.ts'
+
+const POINTERS_PER_CALL = 256
+/** Few, because each may hold a value of the maximum size. */
+const RECORDS_PER_CALL = 32
+
+/** Creates the state `from + 1`, and returns its metadata. Throws if anything but the history is damaged. */
+export async function salvageState(
+  store: EngineStore,
+  from: number,
+  options: VerifyOptions & { readonly clock: Clock },
+): Promise<KvMeta> {
+  const [where, number, limiter] = [store.describe(from), from + 1, new EngineLimiter()]
+  const damaged = await store.open(from, 'existing')
+  try {
+    await recoverWrites(damaged, limiter, where)
+    const { meta } = await readStoredMeta(damaged, where)
+    options.onProgress?.(0, meta)
+    const engine = await withoutHistory(damaged, limiter, where, (keys) => options.onProgress?.(keys, meta))
+    const copy = async () => ({ engine, where, dispose: async () => {} })
+    const run = <T>(call: () => Promise<T>): Promise<T> => limiter.run(call)
+    const snapshot = await new OpenSnapshots({ ...options, where, copy, run, operationCount: () => 0 }).open()
+    const receiver = new StateReceiver({ ...options, store, number, limiter }, await store.open(number, 'new'))
+    try {
+      for await (const chunk of snapshot.chunks()) await receiver.write(chunk)
+      await receiver.finish()
+      return meta
+    } finally {
+      await snapshot.close()
+      await receiver.abort()
+    }
+  } finally {
+    await damaged.close()
+  }
+}
+
+/** Returns an engine whose scans skip replaced records. They are not even read, which could crash LevelDB. */
+async function withoutHistory(
+  engine: Engine,
+  limiter: EngineLimiter,
+  where: string,
+  onProgress: (keys: number) => void,
+): Promise<Engine> {
+  const latest: string[] = []
+  for await (const rows of scanRows(engine, limiter, keyspaceRange(KEYSPACE.pointers), POINTERS_PER_CALL))
+    for (const [key, stored] of rows) latest.push(recordKey(decodePointer(key, stored).at).toString('latin1'))
+  latest.sort()
+  const recordsFrom = async (start: string): Promise<EngineRow[]> => {
+    const first = firstIndex(latest, (key) => key >= start)
+    onProgress(first)
+    const keys = latest.slice(first, first + RECORDS_PER_CALL).map((key) => Buffer.from(key, 'latin1'))
+    return (await engine.getMany(keys)).map((stored, nth) => {
+      if (stored === undefined) throw corruptionAt(where, keys[nth]!, 'the latest record of a key is missing')
+      return [keys[nth]!, stored]
+    })
+  }
+  const rows: Engine['rows'] = (range, rowsMax) =>
+    isRecordKey(range.gte) ? recordsFrom(range.gte.toString('latin1')) : engine.rows(range, rowsMax)
+  // A snapshot only reads.
+  return { rows, getMany: (keys) => engine.getMany(keys) } as Engine
+}
