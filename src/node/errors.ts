@@ -2,6 +2,28 @@
 import { type Outcome, QuorateError } from '../api/errors.ts'
 import { overloaded } from '../api/overload.ts'
 
+/** The reasons for which a node stops or does not start, as far as they decide what happens next. */
+export const FATAL_CODES = [
+  'START_AGAIN',
+  'REMOVED',
+  'LOST_DATA',
+  'SET_BACK',
+  'NAME_TAKEN',
+  'CANNOT_APPLY',
+  'DISTRUSTED',
+  'FILES_LOST',
+  'CORRUPTION',
+  'STATE_CORRUPTION',
+  'STATE_WRONG',
+  'INCOMPLETE',
+  'ENOENT',
+] as const
+
+export type FatalCode = (typeof FATAL_CODES)[number]
+
+export const fatalError = (code: FatalCode, message: string, options?: ErrorOptions): Error =>
+  Object.assign(new Error(message, options), { code })
+
 export const noLeader = (): QuorateError =>
   new QuorateError(
     'NO_LEADER',

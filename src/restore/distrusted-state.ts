@@ -1,13 +1,13 @@
 // Finds the state that a member has distrusted and not replaced, and verifies a copy of it. If all members distrusted
 // their states together, these are the only data left.
 import { existsSync, promises as fs, statSync } from 'node:fs'
-import type { RaftStorage } from '../node/ports.ts'
+import type { Distrust, RaftStorage } from '../node/ports.ts'
 import type { EntryId } from '../raft/index.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
-import { readSmallFile } from '../storage/small-file.ts'
-import { isFileFault, SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
-import { PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
+import { readLabel } from '../storage/state-db/disk/distrust-codec.ts'
+import { SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
+import { classifyPointer, PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
 import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
 import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
 import { hasEntry } from '../storage/wal/open-raft-log.ts'
@@ -15,7 +15,7 @@ import { copyVerified, manifestsWithoutCurrent, type VerifiedCopy } from './veri
 
 interface DistrustedState {
   readonly path: string
-  readonly reason: string
+  readonly distrust: Distrust
 }
 
 /** A corrupt pointer file says no more than a missing one. */
@@ -25,34 +25,41 @@ export const readIntactPointer = (group: string): Promise<StatePointer | undefin
     throw error
   })
 
+const fileFault = (reason: string): Distrust => ({ kind: 'file-fault', reason })
+
+/** Without a known reason, a verdict cannot be ruled out. */
+const UNKNOWN: Distrust = { kind: 'verdict', reason: 'the reason is unknown' }
+
 /** Includes states that the node could not open, and would distrust if it had a peer. */
 export async function findDistrusted(group: string): Promise<DistrustedState[]> {
-  const { state, isWaiting, distrusted } = (await readIntactPointer(group)) ?? {}
+  const pointer = await readIntactPointer(group)
   const names = existsSync(`${group}/state`) ? await fs.readdir(`${group}/state`) : []
-  const all = (reason: string): DistrustedState[] => names.map((name) => ({ path: `${group}/state/${name}`, reason }))
-  if (state === undefined) return withOwnReasons(all(`${group}/pointer is missing, but a state exists`))
-  if (isWaiting === true && distrusted !== undefined) {
-    // Releases up to 0.7.0 store no reason in that directory, which may be left from an earlier occurrence.
-    const reason = distrusted.earlierAtMs === undefined ? distrusted.reason : 'the reason is unknown'
-    return withOwnReasons([{ path: `${group}/${SET_ASIDE.directory}`, reason }, ...all(distrusted.reason)])
+  const all = (distrust: Distrust): DistrustedState[] =>
+    names.map((name) => ({ path: `${group}/state/${name}`, distrust }))
+  if (pointer === undefined) return withLabels(all(fileFault(`${group}/pointer is missing, but a state exists`)))
+  const status = classifyPointer(pointer)
+  const path = `${group}/state/${pointer.state}`
+  if (status.kind === 'trusted' || status.distrust === undefined) {
+    const isDamaged = existsSync(path) && (await manifestsWithoutCurrent(path)).length > 0
+    return isDamaged ? [{ path, distrust: fileFault(`the state in ${path} is damaged: CURRENT is missing`) }] : []
   }
-  const path = `${group}/state/${state}`
-  if (distrusted?.state === state) return withOwnReasons([{ path, reason: distrusted.reason }])
-  const isDamaged = existsSync(path) && (await manifestsWithoutCurrent(path)).length > 0
-  return isDamaged ? [{ path, reason: `the state in ${path} is damaged: CURRENT is missing` }] : []
+  const { distrust } = status
+  if (status.kind === 'distrusted' && !status.wasWaiting) return withLabels([{ path, distrust }])
+  // Releases up to 0.7.0 store no reason in that directory, which may be left from an earlier occurrence.
+  const aside = { path: `${group}/${SET_ASIDE.directory}`, distrust: distrust.earlier === 'none' ? distrust : UNKNOWN }
+  return withLabels([aside, ...all(distrust)])
 }
 
-/** Prefers the reason that a state stores. One without a reason may be a copy of another, so it shares any verdict. */
-async function withOwnReasons(candidates: readonly DistrustedState[]): Promise<DistrustedState[]> {
+/** Prefers the label that a state stores. One without a label may be a copy of another, so it shares any verdict. */
+async function withLabels(candidates: readonly DistrustedState[]): Promise<DistrustedState[]> {
   const states = candidates.filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isDirectory())
-  const files = states.map(({ path }) => readSmallFile(nodeFileSystem, `${path}/${SET_ASIDE.reasonFile}`))
-  const own = (await Promise.all(files)).map((file) => (file as { reason: string } | undefined)?.reason)
-  const verdict = own.find((reason) => reason !== undefined && !isFileFault(reason))
-  return states.map(({ path, reason }, nth) => ({ path, reason: own[nth] ?? verdict ?? reason }))
+  const labels = await Promise.all(states.map(({ path }) => readLabel(nodeFileSystem, path)))
+  const verdict = labels.find((label) => label?.kind === 'verdict')
+  return states.map(({ path, distrust }, nth) => ({ path, distrust: labels[nth] ?? verdict ?? distrust }))
 }
 
 export interface DistrustedCopy extends VerifiedCopy {
-  readonly reason: string
+  readonly distrust: Distrust
 }
 
 /**
@@ -67,13 +74,13 @@ export async function copyDistrusted(
   const [trial, everything] = [`${to}/trial`, { recursive: true, force: true }]
   let best: DistrustedCopy | undefined
   let failure: unknown
-  for (const { path, reason } of await findDistrusted(from)) {
+  for (const { path, distrust } of await findDistrusted(from)) {
     const copy = await copyVerified(path, trial, { maySalvage: false, onProgress }).catch(
       (error: unknown) => void (failure ??= error),
     )
     // This also skips the empty state with which a member waits.
     if (copy !== undefined && copy.meta.index > (best?.meta.index ?? 0)) {
-      best = { ...copy, reason }
+      best = { ...copy, distrust }
       await fs.rm(`${to}/state`, everything)
       await fs.rename(trial, `${to}/state`)
       await new PointerFile(nodeFileSystem, to).write({ state: copy.state, pendingMarker: undefined, receivedIndex: 0 })

@@ -4,15 +4,14 @@ import { randomBytes } from 'node:crypto'
 import { constants, existsSync, promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import type { KvMeta } from '../kv/types.ts'
-import type { LostCluster, MemberInfo, RaftStorage } from '../node/ports.ts'
+import type { Distrust, LostCluster, MemberInfo, RaftStorage } from '../node/ports.ts'
 import type { EntryId, LogEntry } from '../raft/index.ts'
 import type { DirectoryIdentity } from '../storage/identity-file.ts'
 import { lockReadOnly } from '../storage/directory-lock.ts'
 import { CorruptionError, DataDirectoryError } from '../storage/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
-import { isFileFault } from '../storage/state-db/disk/distrust.ts'
-import { PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
+import { classifyPointer, PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
 import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
 import { hasEntry, openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { checkAgainstLog, copyDistrusted, findDistrusted, readIntactPointer } from './distrusted-state.ts'
@@ -70,7 +69,7 @@ export interface RestoredDirectory {
     readonly last: EntryId
     readonly isLogDamaged: boolean
     /** Why the member distrusted the state, if it did. */
-    readonly distrusted: string | undefined
+    readonly distrust: Distrust | undefined
   }
 }
 
@@ -81,9 +80,9 @@ export const restoreDirectory = (
   options: DirectoryRestoreOptions,
 ): Promise<RestoredDirectory> => withDirectoryLock(path, () => restoreLocked(destination, path, options))
 
-const distrustWarning = (reason: string): string =>
+const distrustWarning = ({ kind, reason }: Distrust): string =>
   `the restored state passed verification, but its member had distrusted it: ${reason}` +
-  (isFileFault(reason) ? '' : '. Verification finds only damaged files, so the data may still be wrong')
+  (kind === 'file-fault' ? '' : '. Verification finds only damaged files, so the data may still be wrong')
 
 async function restoreLocked(
   destination: RestoreDestination,
@@ -110,9 +109,9 @@ async function restoreLocked(
       }
       await fs.rm(scratch, { recursive: true, force: true })
       const { term, index } = states.current.meta
-      const source = { meta, last: { term, index }, isLogDamaged: log === undefined, distrusted: distrusted?.reason }
+      const source = { meta, last: { term, index }, isLogDamaged: log === undefined, distrust: distrusted?.distrust }
       const result = await staging.finish(states, replay)
-      return { source, result: { ...result, ...(distrusted && { warnings: [distrustWarning(distrusted.reason)] }) } }
+      return { source, result: { ...result, ...(distrusted && { warnings: [distrustWarning(distrusted.distrust)] }) } }
     } catch (error) {
       await states.current.close()
       throw error
@@ -138,11 +137,9 @@ async function usablePointer(group: string): Promise<StatePointer> {
   const pointer = await readIntactPointer(group)
   const exists = pointer !== undefined && (await isDirectory(`${group}/state/${pointer.state}`))
   if (!exists) throw new DataDirectoryError('INCOMPLETE', `${group} has no state, or no intact pointer file`)
-  const { state, isWaiting } = pointer
-  const isEmpty = isWaiting === true && pointer.distrusted?.state !== state
-  const [distrusted] = isEmpty ? [] : await findDistrusted(group)
+  const [distrusted] = classifyPointer(pointer).kind === 'waiting' ? [] : await findDistrusted(group)
   if (distrusted !== undefined)
-    throw new DataDirectoryError('INCOMPLETE', `the state in ${group} is not trusted: ${distrusted.reason}`)
+    throw new DataDirectoryError('INCOMPLETE', `the state in ${group} is not trusted: ${distrusted.distrust.reason}`)
   return pointer
 }
 

@@ -7,7 +7,6 @@ import { asError } from '../lib/errors.ts'
 import { hashToHex } from '../lib/hash.ts'
 import type { EntryId } from '../raft/index.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
-import { isFileFault } from '../storage/state-db/disk/distrust.ts'
 import { withoutAdvice } from '../storage/state-db/format/errors.ts'
 import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
 import { findDistrusted } from './distrusted-state.ts'
@@ -83,12 +82,21 @@ async function tryRestore(
     if ((await findDistrusted(`${path}/groups/0`)).length === 0) throw error
     return await attempt(true)
   })
-  const { meta, last, isLogDamaged, distrusted } = source
-  if (distrusted !== undefined && !isFileFault(distrusted))
-    throw new DataDirectoryError('INCOMPLETE', `its state was distrusted, and may be wrong: ${distrusted}`)
+  const { meta, last, isLogDamaged, distrust } = source
+  if (distrust?.kind === 'verdict')
+    throw new DataDirectoryError('INCOMPLETE', `its state was distrusted, and may be wrong: ${distrust.reason}`)
   const { term, index, revision, liveKeys: keys, digest } = meta
   const applied = { term, index }
-  return { path, last, isLogDamaged, applied, revision, keys, digest: hashToHex(digest.live), distrusted }
+  return {
+    path,
+    last,
+    isLogDamaged,
+    applied,
+    revision,
+    keys,
+    digest: hashToHex(digest.live),
+    distrusted: distrust?.reason,
+  }
 }
 
 async function lastInLog(path: string, logger: PinoLogger): Promise<EntryId | undefined> {

@@ -5,6 +5,7 @@ import { sleep } from '../lib/timers.ts'
 import { messageOf } from '../lib/errors.ts'
 import { checkNoEarlierBackups } from '../backup/schedule/bootstrap-guard.ts'
 import { clusterId, memberId, peerSecrets, tokenMark, type NodeConfig } from './config/index.ts'
+import { fatalError } from '../node/errors.ts'
 import { parseDiscoveryResponse, type DiscoveryResponse } from '../node/members/discovery.ts'
 import type { Clock, LostCluster, MemberInfo } from '../node/ports.ts'
 import { inspectDirectory, retireDirectory } from '../storage/directory-state.ts'
@@ -213,7 +214,7 @@ class ClusterSearch {
     const { place, isPresent, members } = response
     if (place === 'expected') return undefined
     if (place === 'taken' && isPresent)
-      throw fatal(
+      throw fatalError(
         'NAME_TAKEN',
         `the cluster of ${response.name} already has a running member named ${name}. Give this node a different --name`,
       )
@@ -230,10 +231,8 @@ class ClusterSearch {
   }
 }
 
-const fatal = (code: string, message: string): Error => Object.assign(new Error(message), { code })
-
 const lostDirectory = ({ name, dataDir }: NodeConfig, response: DiscoveryResponse): Error =>
-  fatal(
+  fatalError(
     'LOST_DATA',
     `${dataDir} is empty, but the cluster of ${response.name} knows a member named ${name}. If the directory of its last run still exists ` +
       '(moved, or on an unmounted disk), start the node with that directory, never with an older copy. If it is lost, run ' +
@@ -241,14 +240,14 @@ const lostDirectory = ({ name, dataDir }: NodeConfig, response: DiscoveryRespons
   )
 
 const removed = ({ name, dataDir }: NodeConfig, atMs: number): Error =>
-  fatal(
+  fatalError(
     'REMOVED',
     `${name} was removed from its cluster at ${new Date(atMs).toISOString()}. To let this machine join as a new member, start it with ` +
       `another --data-dir, or move ${dataDir} away. With --when-lost rejoin, it rejoins automatically ${REJOIN_AFTER_MS / 60_000} minutes after its removal`,
   )
 
 const declaredLost = ({ name, dataDir }: NodeConfig, reason: string): Error =>
-  fatal(
+  fatalError(
     'REMOVED',
     `${name} must not run again with ${dataDir}: ${reason}. To use this machine in that cluster, start it with another --data-dir and with --join. ` +
       `Writes that only the lost cluster had are still in ${dataDir}. To inspect them, restore an independent copy: ` +

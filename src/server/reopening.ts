@@ -2,10 +2,12 @@
 // is still in progress, so that start must find the same member with the same vote and log.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { messageOf } from '../lib/errors.ts'
-import { DAMAGE_ADVICE, DataDirectoryError } from '../storage/errors.ts'
+import { asError } from '../lib/errors.ts'
+import type { FatalCode } from '../node/errors.ts'
+import { DataDirectoryError } from '../storage/errors.ts'
 import { lostFile } from '../storage/file-monitor.ts'
-import { codeOf } from './restart-policy.ts'
+import { withoutAdvice } from '../storage/state-db/format/errors.ts'
+import { fatalCodeOf } from './restart-policy.ts'
 
 /** The most restarts in a row. A node that has run for STABLE_MS starts a new count. */
 const ATTEMPTS_MAX = 3
@@ -14,7 +16,12 @@ const STABLE_MS = 30_000
 /** The paths that must exist as long as a node runs. */
 export const REQUIRED_FILES = ['identity', 'incarnations', 'groups/0/pointer', 'groups/0/vote', 'groups/0/log']
 
-const LOSSES: ReadonlySet<unknown> = new Set(['CORRUPTION', 'STATE_CORRUPTION', 'INCOMPLETE', 'ENOENT'])
+const LOSSES: ReadonlySet<FatalCode | undefined> = new Set<FatalCode>([
+  'CORRUPTION',
+  'STATE_CORRUPTION',
+  'INCOMPLETE',
+  'ENOENT',
+])
 
 export interface Reopening {
   readonly attempt: number
@@ -50,8 +57,8 @@ export function checkUnchanged(dataDir: string, { describe }: Reopening, found: 
 
 /** Reports a loss as FILES_LOST, so that no service manager starts the node again once its directory is empty. */
 export function reopeningFailure(dataDir: string, error: unknown): unknown {
-  if (!LOSSES.has(codeOf(error))) return findLoss(dataDir) ?? error
-  return lostFile(dataDir, `files were lost (${messageOf(error).replace(DAMAGE_ADVICE, '').trim()})`)
+  if (!LOSSES.has(fatalCodeOf(error))) return findLoss(dataDir) ?? error
+  return lostFile(dataDir, `files were lost (${withoutAdvice(asError(error))})`)
 }
 
 function findLoss(dataDir: string): Error | undefined {

@@ -1,8 +1,9 @@
 // Decides what follows when a node fails. `quorate serve`, the processes of stores and embedded nodes all use it.
+import { FATAL_CODES, type FatalCode } from '../node/errors.ts'
 import type { NodeConfig } from './config/index.ts'
 
 /** Failures that already existed in release 0.1.0 are not listed, so that they keep exit code 1. */
-const PERMANENT_FAILURES: ReadonlySet<unknown> = new Set([
+const PERMANENT_FAILURES: ReadonlySet<FatalCode | undefined> = new Set<FatalCode>([
   'REMOVED',
   'LOST_DATA',
   'SET_BACK',
@@ -19,14 +20,16 @@ const mayRejoin = ({ whenLost, initialCluster }: RejoinSettings): boolean =>
 
 /** Whether a service manager should leave the node stopped, because another start would fail or hide a loss of data. */
 export const isPermanentFailure = (error: unknown, settings: RejoinSettings): boolean =>
-  PERMANENT_FAILURES.has(codeOf(error)) || (codeOf(error) === 'FILES_LOST' && !mayRejoin(settings))
+  PERMANENT_FAILURES.has(fatalCodeOf(error)) || (fatalCodeOf(error) === 'FILES_LOST' && !mayRejoin(settings))
 
 /**
  * Whether a node that has stopped itself must be started again in this process, to join its cluster or to reopen or
  * replace its state.
  */
 export const shouldRestart = (error: Error, settings: RejoinSettings): boolean =>
-  codeOf(error) === 'START_AGAIN' || (codeOf(error) === 'LOST_DATA' && mayRejoin(settings))
+  fatalCodeOf(error) === 'START_AGAIN' || (fatalCodeOf(error) === 'LOST_DATA' && mayRejoin(settings))
+
+export const fatalCodeOf = (error: unknown): FatalCode | undefined => FATAL_CODES.find((code) => code === codeOf(error))
 
 /** The code of an expected system or Quorate error. Errors caused by bugs have none. */
 export function codeOf(error: unknown): string | undefined {

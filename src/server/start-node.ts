@@ -38,7 +38,7 @@ import {
   takeReopening,
   type Reopening,
 } from './reopening.ts'
-import { codeOf } from './restart-policy.ts'
+import { fatalCodeOf } from './restart-policy.ts'
 import { awaitDisk } from './slow-start.ts'
 import { findPreviousCopies } from './previous-copies.ts'
 import { loadModule } from '../package-root.ts'
@@ -47,6 +47,7 @@ import { openTimeFile } from '../storage/time-file.ts'
 import { openAmnesiaFlag } from '../storage/amnesia-flag.ts'
 import type { DataDirectory } from '../storage/data-directory.ts'
 import { FileMonitor, IncompleteDatabaseError } from '../storage/file-monitor.ts'
+import { LockMonitor } from '../storage/lock-monitor.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { eraseRetired } from '../storage/erase-retired.ts'
 import { openStateStorage, prepareLevelDb, openFileShare, staggeredBufferSize } from '../storage/state-db/index.ts'
@@ -234,7 +235,8 @@ function guardRestarts(
   const startedAtMs = systemClock.now()
   return async (failure) => {
     const error = await monitor.explain(failure)
-    const reopens = error instanceof IncompleteDatabaseError || (states.isDistrusted && codeOf(error) === 'START_AGAIN')
+    const reopens =
+      error instanceof IncompleteDatabaseError || (states.isDistrusted && fatalCodeOf(error) === 'START_AGAIN')
     return reopens ? planReopening(path, error, run, systemClock.now() - startedAtMs) : error
   }
 }
@@ -361,9 +363,9 @@ async function openStorage(
   closers: Closers,
 ) {
   const { path, groupPath } = directory
-  const monitor = new FileMonitor(path, systemClock, logger)
+  const lock = await LockMonitor.open(join(path, 'LOCK'), directory.lockAgain, logger)
+  const monitor = new FileMonitor(path, systemClock, logger, lock)
   closers.push(async () => monitor.stop())
-  await monitor.addLock(join(path, 'LOCK'), directory.lockAgain)
   for (const name of REQUIRED_FILES) monitor.addRequiredFile(join(path, name))
   const { members, nodeId, joined } = directory.identity
   // A joining member starts with an empty configuration and receives its state from the leader.

@@ -3,13 +3,14 @@
 //
 // A write checks its own file, unless that was done recently, and the monitor polls all files. Change notifications
 // would report neither a renamed parent directory nor a new mount.
-import { promises as fs, type BigIntStats } from 'node:fs'
 import { resolve } from 'node:path'
-import { asError, messageOf } from '../lib/errors.ts'
+import { messageOf } from '../lib/errors.ts'
 import { sleep } from '../lib/timers.ts'
 import type { Clock, Logger } from '../node/ports.ts'
 import { DataDirectoryError } from './errors.ts'
 import type { FileHandle, FileSystem, OpenOptions } from './file-system.ts'
+import type { LockMonitor } from './lock-monitor.ts'
+import { changeOf, openFileAt, type MonitoredFile } from './monitored-file.ts'
 import { NodeFileSystem } from './node-file-system.ts'
 import { DatabaseFiles } from './state-db/disk/leveldb-files.ts'
 import { StateCorruptionError } from './state-db/format/errors.ts'
@@ -23,34 +24,25 @@ const EXPLAIN_WITHIN_MS = 1_000
 /** The pause before a repair. Meanwhile a moved file may return, or a deletion of everything may show as such. */
 const CONFIRM_AFTER_MS = 2_000
 
-const GONE: ReadonlySet<unknown> = new Set(['ENOENT', 'ENOTDIR'])
-
 /** A database lacks a file. Only opening it again shows whether any data is lost. */
 export class IncompleteDatabaseError extends Error {
   override readonly name = 'IncompleteDatabaseError'
   readonly code = 'START_AGAIN'
 }
 
-interface MonitoredFile {
-  readonly path: string
-  /** Undefined for a file that the node itself replaces, which only has to exist. */
-  readonly opened: BigIntStats | undefined
-}
+/** The local file system, which passes the files that are opened for updates through `wrap`. */
+class WrappingFileSystem extends NodeFileSystem {
+  readonly #wrap: (handle: FileHandle) => Promise<FileHandle>
 
-/** The local file system, which reports the files that are opened for updates. */
-class ReportingFileSystem extends NodeFileSystem {
-  readonly #onOpen: (handle: FileHandle) => Promise<void>
-
-  constructor(onOpen: (handle: FileHandle) => Promise<void>) {
+  constructor(wrap: (handle: FileHandle) => Promise<FileHandle>) {
     super()
-    this.#onOpen = onOpen
+    this.#wrap = wrap
   }
 
   override async open(path: string, options: OpenOptions): Promise<FileHandle> {
     const handle = await super.open(path, options)
     try {
-      if (options.mode === 'update') await this.#onOpen(handle)
-      return handle
+      return options.mode === 'update' ? await this.#wrap(handle) : handle
     } catch (error) {
       await handle.close()
       throw error
@@ -60,47 +52,51 @@ class ReportingFileSystem extends NodeFileSystem {
 
 export class FileMonitor {
   /** Files that are opened for updates through this file system are monitored until they are closed. */
-  readonly fileSystem: FileSystem = new ReportingFileSystem((handle) => this.#monitor(handle))
+  readonly fileSystem: FileSystem = new WrappingFileSystem((handle) => this.#monitor(handle))
   readonly #directory: string
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #files = new Set<MonitoredFile>()
   readonly #databases = new Set<DatabaseFiles>()
-  #lock: { readonly file: MonitoredFile; readonly retake: () => Promise<void> } | undefined
-  #wasLockLost = false
+  readonly #lock: LockMonitor | undefined
   readonly #stopped = new AbortController()
 
-  /** `directory` is the data directory, for use in messages. */
-  constructor(directory: string, clock: Clock, logger: Logger) {
+  /**
+   * `directory` is the data directory, for use in messages. A lost `lock` is taken again only if the node's other files
+   * are in place.
+   */
+  constructor(directory: string, clock: Clock, logger: Logger, lock?: LockMonitor) {
     this.#directory = directory
     this.#clock = clock
     this.#logger = logger
-  }
-
-  /** Calls `retake` if the lock file of the data directory is lost, but the node's other files are in place. */
-  async addLock(path: string, retake: () => Promise<void>): Promise<void> {
-    this.#lock = { file: await openFileAt(path), retake }
+    this.#lock = lock
   }
 
   /** Requires that the path keeps leading to this file, and that the file does not shrink. */
-  async #monitor(handle: FileHandle): Promise<void> {
+  async #monitor(handle: FileHandle): Promise<FileHandle> {
     const file = await openFileAt(handle.path)
     this.#files.add(file)
-    const [write, close] = [handle.write.bind(handle), handle.close.bind(handle)]
     let checkedAtMs = -Infinity
     const check = async (written: Promise<void>, nowMs: number): Promise<void> => {
       const [loss] = await Promise.all([this.#attempt(() => this.#findLostFile([file])), written])
       if (loss !== undefined) throw loss
       checkedAtMs = nowMs
     }
-    handle.write = (bytes, position) => {
-      const nowMs = this.#clock.now()
-      const written = write(bytes, position)
-      return nowMs - checkedAtMs < WRITTEN_FILE_EVERY_MS ? written : check(written, nowMs)
-    }
-    handle.close = () => {
-      this.#files.delete(file)
-      return close()
+    return {
+      path: handle.path,
+      read: (target, position) => handle.read(target, position),
+      write: (bytes, position) => {
+        const nowMs = this.#clock.now()
+        const written = handle.write(bytes, position)
+        return nowMs - checkedAtMs < WRITTEN_FILE_EVERY_MS ? written : check(written, nowMs)
+      },
+      sync: () => handle.sync(),
+      truncate: (sizeBytes) => handle.truncate(sizeBytes),
+      sizeBytes: () => handle.sizeBytes(),
+      close: () => {
+        this.#files.delete(file)
+        return handle.close()
+      },
     }
   }
 
@@ -167,26 +163,10 @@ export class FileMonitor {
   }
 
   async #checkRepairable(): Promise<Error | undefined> {
-    const loss = (this.#lock && (await changeOf(this.#lock.file))) ?? (await this.#findIncompleteDatabase())
-    if (loss === undefined) return undefined
-    await sleep(this.#clock, CONFIRM_AFTER_MS, this.#stopped.signal)
-    return (await this.#findLostFile()) ?? (await this.#retakeLock()) ?? this.#findIncompleteDatabase()
-  }
-
-  async #retakeLock(): Promise<Error | undefined> {
-    if (this.#lock === undefined) return undefined
-    const { file, retake } = this.#lock
-    const change = await changeOf(file)
-    if (change === undefined || this.#stopped.signal.aborted) return undefined
-    this.#wasLockLost = true
-    this.#logger.warn({}, `${file.path} ${change}: locking the data directory again`)
-    try {
-      await retake()
-    } catch (error) {
-      return asError(error)
-    }
-    await this.addLock(file.path, retake)
-    return undefined
+    const { signal } = this.#stopped
+    if ((await this.#lock?.isLost()) !== true && (await this.#findIncompleteDatabase()) === undefined) return undefined
+    await sleep(this.#clock, CONFIRM_AFTER_MS, signal)
+    return (await this.#findLostFile()) ?? (await this.#lock?.retakeIfLost(signal)) ?? this.#findIncompleteDatabase()
   }
 
   async #findIncompleteDatabase(): Promise<Error | undefined> {
@@ -196,28 +176,10 @@ export class FileMonitor {
       if (loss === undefined || !this.#databases.has(database)) continue
       if (!isDisplaced) return new IncompleteDatabaseError(`reopening and verifying ${database.path}: ${loss}`)
       // Together, these losses suggest that the whole data directory is being deleted.
-      if (this.#wasLockLost) return lostFile(this.#directory, `${database.path} was deleted or replaced`)
+      if (this.#lock?.wasLost === true) return lostFile(this.#directory, `${database.path} was deleted or replaced`)
       return new StateCorruptionError(database.path, 'its directory is missing or was replaced')
     }
     return undefined
-  }
-}
-
-/** The file must be held open, so that its inode number is not reused. */
-const openFileAt = async (path: string): Promise<MonitoredFile> => ({
-  path: resolve(path),
-  opened: await fs.stat(path, { bigint: true }),
-})
-
-async function changeOf({ path, opened }: MonitoredFile): Promise<string | undefined> {
-  try {
-    const now = await fs.stat(path, { bigint: true })
-    if (opened === undefined) return undefined
-    if (now.dev !== opened.dev || now.ino !== opened.ino) return 'was replaced'
-    return now.size < opened.size ? 'was truncated' : undefined
-  } catch (error) {
-    if (GONE.has((error as NodeJS.ErrnoException).code)) return 'was deleted or moved'
-    throw error
   }
 }
 

@@ -89,7 +89,7 @@ it('one snapshot repairs a follower, although the leader has postponed its batch
   cluster = await MemoryCluster.started(3, { logger })
   await cluster.mustPut(cluster.leader, 'a', 'b')
   const [follower] = cluster.followers
-  await cluster.settled(cluster.states.get(follower).distrust('test'))
+  await cluster.settled(cluster.states.get(follower).distrust({ kind: 'verdict', reason: 'test' }))
   await cluster.stop(follower)
   await cluster.start(follower)
   await cluster.until(() => messages.includes('the peer has installed the snapshot'))

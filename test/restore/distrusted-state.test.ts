@@ -67,7 +67,7 @@ async function openAsMember(...reasons) {
     logger: silent,
     mayRepair: true,
   })
-  for (const reason of reasons) await states.distrust(reason)
+  for (const reason of reasons) await states.distrust({ kind: reason === FAULT ? 'file-fault' : 'verdict', reason })
   await states.current.close()
 }
 
@@ -184,7 +184,7 @@ it('a verdict outlasts the pointer file, and covers copies of the state', async 
 it('recover does not offer an unlabelled state that may be from an earlier occurrence', async () => {
   await setAside(VERDICTS[1])
   remove(join(kept, 'reason'))
-  await changePointer(source, { distrusted: { state: 9, reason: FAULT, atMs: Date.now(), earlierAtMs: 1 } })
+  await changePointer(source, { distrusted: { kind: 'file-fault', reason: FAULT, state: 9, atMs: Date.now(), earlier: { atMs: 1 } } })
   await expectNoOffer('the reason is unknown')
 })
 

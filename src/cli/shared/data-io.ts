@@ -24,10 +24,14 @@ export interface OutputStream {
   readonly fd?: number
   /** The file descriptor, if the stream is redirected to a regular file. */
   readonly file?: number
+  /** Set if the stream holds its messages. It takes a message that would otherwise be written as a line of JSON. */
+  readonly hold?: (message: JsonMessage) => void
   write(chunk: string | Uint8Array, done: (error?: Error | null) => void): boolean
   on(event: 'error', listener: (error: Error) => void): unknown
   off(event: 'error', listener: (error: Error) => void): unknown
 }
+
+export type JsonMessage = { readonly error: object } | { readonly warning: string }
 
 export const processIo = (): DataIo => ({
   get stdin() {

@@ -1,12 +1,13 @@
 // Makes the stderr of a command that fails under --json a single JSON document. Messages are held until the command
 // ends. After a success they are printed unchanged, and after a failure they become part of the document.
-import type { DataIo, OutputStream } from './data-io.ts'
+import type { DataIo, JsonMessage, OutputStream } from './data-io.ts'
 
 /** Call `flush` if the command returns without `exitWith`. On a terminal, nothing is held. */
 export function withJsonStderr(io: DataIo, isJson: boolean): { readonly io: DataIo; readonly flush: () => void } {
   if (!isJson || io.stderr.isTTY === true) return { io, flush() {} }
-  const held: string[] = []
+  const held: (string | JsonMessage)[] = []
   const stderr: OutputStream = {
+    hold: (message) => void held.push(message),
     write(chunk, done) {
       held.push(chunk.toString())
       done()
@@ -16,9 +17,9 @@ export function withJsonStderr(io: DataIo, isJson: boolean): { readonly io: Data
     off() {},
   }
   const finish = (hasFailed: boolean, done: () => void): void => {
-    const text = held.splice(0).join('')
-    if (text === '') done()
-    else io.stderr.write(hasFailed ? asOneDocument(text) : text, done)
+    const messages = held.splice(0).filter((message) => message !== '')
+    if (messages.length === 0) done()
+    else io.stderr.write(hasFailed ? asOneDocument(messages) : messages.map(textOf).join(''), done)
   }
   const exitWith = (code: number): void => finish(code !== 0, () => io.exitWith(code))
   return {
@@ -28,12 +29,16 @@ export function withJsonStderr(io: DataIo, isJson: boolean): { readonly io: Data
   }
 }
 
-function asOneDocument(text: string): string {
-  const messages = text.trimEnd().split('\n').map(documentOf)
+const textOf = (message: string | JsonMessage): string =>
+  typeof message === 'string' ? message : `${JSON.stringify(message)}\n`
+
+function asOneDocument(held: readonly (string | JsonMessage)[]): string {
+  const messages = held.flatMap((message) => (typeof message === 'string' ? warningsOf(message) : [message]))
   const at = messages.findLastIndex((message) => 'error' in message)
   const [last] = at === -1 ? [] : messages.splice(at, 1)
   return `${JSON.stringify({ ...last, ...(messages.length > 0 && { messages }) })}\n`
 }
 
-const documentOf = (line: string): object =>
-  /^\{"(?:error|warning)":/.test(line) ? (JSON.parse(line) as object) : { warning: line.replace(/^warning: /, '') }
+/** Each line of plain text becomes a warning. */
+const warningsOf = (text: string): JsonMessage[] =>
+  (text.match(/[^\n]+/g) ?? []).map((line) => ({ warning: line.replace(/^warning: /, '') }))

@@ -4,7 +4,7 @@ import { constants } from 'node:os'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { ClientError, ClientErrorCode, Entry } from '../../client/index.ts'
 import { tlsAdvice } from '../../client/connection/tls-advice.ts'
-import { write, type DataIo } from './data-io.ts'
+import { write, type DataIo, type JsonMessage, type OutputStream } from './data-io.ts'
 import type { StopSignal } from './signals.ts'
 
 export const EXIT = {
@@ -110,7 +110,7 @@ export async function reportError(
   hints?: Hints,
 ): Promise<void> {
   if (isJson) {
-    await write(io.stderr, `${JSON.stringify({ error: errorJson(error) })}\n`)
+    await writeMessage(io.stderr, { error: errorJson(error) })
     return
   }
   const hint = 'outcome' in error ? hintOf(error, hints) : error.hint && printable(error.hint)
@@ -118,7 +118,13 @@ export async function reportError(
 }
 
 export const warn = (io: Pick<DataIo, 'stderr'>, { json }: { readonly json?: true }, text: string): Promise<boolean> =>
-  write(io.stderr, json === true ? `${JSON.stringify({ warning: text })}\n` : `warning: ${printable(text)}\n`)
+  json === true ? writeMessage(io.stderr, { warning: text }) : write(io.stderr, `warning: ${printable(text)}\n`)
+
+async function writeMessage(stderr: OutputStream, message: JsonMessage): Promise<boolean> {
+  if (stderr.hold === undefined) return await write(stderr, `${JSON.stringify(message)}\n`)
+  stderr.hold(message)
+  return true
+}
 
 /** The fields of an HTTP error response, plus those that the client adds. */
 export function errorJson(error: ClientError | CommandFailure): Readonly<Record<string, unknown>> {

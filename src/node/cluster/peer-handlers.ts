@@ -8,6 +8,7 @@ import type { QuorateError } from '../../api/errors.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
 import type { Boot, NodeId } from '../../raft/index.ts'
+import { fatalError } from '../errors.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, ForwardResponse, IncarnationRegistry, Logger, PeerHandlers } from '../ports.ts'
 import type { Proposer } from '../writes/proposer.ts'
@@ -145,31 +146,25 @@ const notProposed = (code: string, detail: string): ForwardResponse => ({ kind: 
  * equal ids, so a node of a deleted cluster is indistinguishable from the last survivor of a real loss.
  */
 export const lostData = (peer: string): Error =>
-  Object.assign(
-    new Error(
-      `${peer} has registered a different data directory for this member. ${peer} may be left over from an earlier cluster ` +
-        `with the same settings: if so, stop ${peer}, and start this node again unchanged. ` +
-        'Otherwise, this member lost its data, so its acknowledgements and ' +
-        'votes cannot be trusted. If the original directory still exists (moved, or on an unmounted disk), start the node ' +
-        'from it, never from an older copy. If it is lost, replace this member: move this directory away, run ' +
-        '"quorate member replace" with its name on any machine, and start the node with the command that it prints.',
-    ),
-    { code: 'LOST_DATA' },
+  fatalError(
+    'LOST_DATA',
+    `${peer} has registered a different data directory for this member. ${peer} may be left over from an earlier cluster ` +
+      `with the same settings: if so, stop ${peer}, and start this node again unchanged. ` +
+      'Otherwise, this member lost its data, so its acknowledgements and ' +
+      'votes cannot be trusted. If the original directory still exists (moved, or on an unmounted disk), start the node ' +
+      'from it, never from an older copy. If it is lost, replace this member: move this directory away, run ' +
+      '"quorate member replace" with its name on any machine, and start the node with the command that it prints.',
   )
 
 export const removedMember = (name: string): Error =>
-  Object.assign(
-    new Error(
-      `${name} was removed from the cluster. Its data directory is kept. To rejoin as a new member, start the node with an empty data directory.`,
-    ),
-    { code: 'REMOVED' },
+  fatalError(
+    'REMOVED',
+    `${name} was removed from the cluster. Its data directory is kept. To rejoin as a new member, start the node with an empty data directory.`,
   )
 
 /** Restarts a bootstrapping node that has found a running cluster at the addresses of the other initial members. */
 export const restartToJoin = (): Error =>
-  Object.assign(new Error('the other members belong to a running cluster: restarting to join it'), {
-    code: 'START_AGAIN',
-  })
+  fatalError('START_AGAIN', 'the other members belong to a running cluster: restarting to join it')
 
 export const declaredLost = (name: string, reason: string): Error =>
-  Object.assign(new Error(`${name} must not run again: ${reason}. Its data directory is kept`), { code: 'REMOVED' })
+  fatalError('REMOVED', `${name} must not run again: ${reason}. Its data directory is kept`)

@@ -3,6 +3,7 @@
 // latest start number (docs/internals/decisions/incarnations.md#older-copies).
 import { isHexId } from '../../lib/identifiers.ts'
 import type { NodeId } from '../../raft/index.ts'
+import { fatalError } from '../errors.ts'
 import type {
   Admission,
   Clock,
@@ -173,15 +174,13 @@ function parseStart(body: unknown): ProcessStart | undefined {
 }
 
 const outdatedDirectory = (detail: string, isStore: boolean): Error =>
-  Object.assign(
-    new Error(
-      `${detail}. The copy lacks writes and votes that this member has acknowledged since, so the node must not run from it. ` +
-        'If the most recent directory still exists, here or on another machine, start from it. If it is lost, replace this ' +
-        (isStore
-          ? 'member: move this directory away, and the node rejoins automatically.'
-          : 'member: move this directory away, run "quorate member replace" with its name on any machine, and start the node with the command that it prints.') +
-        ' Only if all ' +
-        'members were restored from copies taken at the same time, stop them all and remove the file "starts" from each data directory.',
-    ),
-    { code: 'SET_BACK' },
+  fatalError(
+    'SET_BACK',
+    `${detail}. The copy lacks writes and votes that this member has acknowledged since, so the node must not run from it. ` +
+      'If the most recent directory still exists, here or on another machine, start from it. If it is lost, replace this ' +
+      (isStore
+        ? 'member: move this directory away, and the node rejoins automatically.'
+        : 'member: move this directory away, run "quorate member replace" with its name on any machine, and start the node with the command that it prints.') +
+      ' Only if all ' +
+      'members were restored from copies taken at the same time, stop them all and remove the file "starts" from each data directory.',
   )

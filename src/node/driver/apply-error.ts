@@ -5,6 +5,7 @@ import { AssertionError } from '../../lib/assert.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { asError } from '../../lib/errors.ts'
 import type { LogEntry } from '../../raft/index.ts'
+import { fatalError } from '../errors.ts'
 
 /** Error types that indicate a bug. Disk errors are passed through unchanged, because a restart may succeed. */
 const FAULTS = [AssertionError, DecodeError, TypeError, RangeError]
@@ -17,7 +18,7 @@ export function applyError(entry: LogEntry | undefined, error: unknown): Error {
   const cause = asError(error)
   if (entry === undefined || !FAULTS.some((fault) => cause instanceof fault)) return cause
   const message = `Entry ${entry.index} of the log (${contentOf(entry)}) cannot be applied: ${cause.message}. ${ADVICE}`
-  return Object.assign(new Error(message, { cause }), { code: 'CANNOT_APPLY' })
+  return fatalError('CANNOT_APPLY', message, { cause })
 }
 
 function contentOf({ kind, data }: LogEntry): string {

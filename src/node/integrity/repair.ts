@@ -3,17 +3,19 @@
 import { asError } from '../../lib/errors.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { NodeId, RaftNode } from '../../raft/index.ts'
+import { fatalError, type FatalCode } from '../errors.ts'
 import type { Roster } from '../members/roster.ts'
-import type { Clock, Logger, PeerHello, PeerTransport, StateStorage } from '../ports.ts'
+import type { Clock, Distrust, Logger, PeerHello, PeerTransport, StateStorage } from '../ports.ts'
 import type { StateMismatch } from './consistency-check.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
 const STOP_DELAY_MS = 100
 
-/** The error code for corruption that the state store detected itself. */
-const DAMAGED = 'STATE_CORRUPTION'
-/** The error code for a mismatch that a consistency check detected. */
-const WRONG = 'STATE_WRONG'
+/** The state store detects corruption itself. A wrong state is detected by a consistency check or an operator. */
+const DISTRUST_KINDS: Readonly<Partial<Record<FatalCode, Distrust['kind']>>> = {
+  STATE_CORRUPTION: 'file-fault',
+  STATE_WRONG: 'verdict',
+}
 
 export interface RepairParts {
   readonly roster: Pick<Roster, 'self' | 'others' | 'nameOf'>
@@ -91,11 +93,12 @@ export class Repair {
 
   /** Called after the driver has stopped. Resolves with the error to report to the node's owner. */
   async afterFailure(error: Error): Promise<Error> {
-    const { code, reason } = error as { readonly code?: string; readonly reason?: string }
-    if ((code !== DAMAGED && code !== WRONG) || this.#parts.roster.others.length === 0) return error
+    const { code, reason = error.message } = error as { readonly code?: FatalCode; readonly reason?: string }
+    const kind = code && DISTRUST_KINDS[code]
+    if (kind === undefined || this.#parts.roster.others.length === 0) return error
     try {
-      await this.#parts.states.distrust(reason ?? error.message)
-      return startWithoutState(reason ?? error.message)
+      await this.#parts.states.distrust({ kind, reason })
+      return fatalError('START_AGAIN', `restarting to receive a snapshot from the leader: ${reason}`)
     } catch (cause) {
       return asError(cause)
     }
@@ -119,7 +122,8 @@ export class Repair {
   /** Stops serving from the state immediately, and stops the node once the response to the request has been sent. */
   #discardState(reason: string): void {
     const { states, clock, fail } = this.#parts
-    states.distrust(reason).catch(() => {}) // `afterFailure` calls it again and reports the error.
+    // `afterFailure` calls it again and reports the error.
+    states.distrust({ kind: 'verdict', reason }).catch(() => {})
     clock.after(STOP_DELAY_MS, () => fail(wrongState(reason)))
   }
 
@@ -131,9 +135,4 @@ export class Repair {
 }
 
 const wrongState = (reason: string): Error =>
-  Object.assign(new Error(`the state of this node is corrupt: ${reason}`), { code: WRONG, reason })
-
-const startWithoutState = (reason: string): Error =>
-  Object.assign(new Error(`restarting to receive a snapshot from the leader: ${reason}`), {
-    code: 'START_AGAIN',
-  })
+  Object.assign(fatalError('STATE_WRONG', `the state of this node is corrupt: ${reason}`), { reason })

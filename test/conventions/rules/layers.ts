@@ -18,6 +18,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['staging.ts', 'startup-scan.ts', 'verify.ts', 'salvage.ts'],
     ['torn-state.ts'],
     ['state-db.ts'],
+    ['opening.ts'],
     ['state-storage.ts'],
     ['index.ts'],
   ],

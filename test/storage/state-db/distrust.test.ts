@@ -89,7 +89,7 @@ describe('flipped bits', () => {
       states.current.onFailure((error) => failures.push(error))
       if (!states.isWaiting && !(await isWhole(states.current))) {
         expect(failures).toEqual([expect.any(StateCorruptionError)])
-        await states.distrust('damaged')
+        await states.distrust({ kind: 'file-fault', reason: 'damaged' })
         await close()
         expect((await reopen()).isWaiting).toBe(true)
       }
@@ -114,7 +114,7 @@ describe('a distrusted state', () => {
     await new Writer(other.current).entry([['key', Buffer.from('right')]])
     await other.current.drain()
 
-    await (await reopen()).distrust('it differs')
+    await (await reopen()).distrust({ kind: 'verdict', reason: 'it differs' })
     expect(open.isDistrusted).toBe(true)
     await close()
     const states = await reopen()
@@ -131,9 +131,9 @@ describe('a distrusted state', () => {
   })
 
   it('stops the member on a second occurrence within a day, but not after that', async () => {
-    await (await reopen()).distrust('first')
+    await (await reopen()).distrust({ kind: 'verdict', reason: 'first' })
     await close()
-    await expect((await reopen()).distrust('second')).rejects.toMatchObject({ code: 'DISTRUSTED' })
+    await expect((await reopen()).distrust({ kind: 'verdict', reason: 'second' })).rejects.toMatchObject({ code: 'DISTRUSTED' })
     await close()
     await expect(reopen()).rejects.toThrow(/twice within 24 hours.*second.*quorate member replace NAME/)
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 86_400_000 })
@@ -154,7 +154,7 @@ const keptReason = () =>
 const skipADay = () => vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 86_400_000 })
 
 async function distrust(reason) {
-  await (await reopen()).distrust(reason)
+  await (await reopen()).distrust({ kind: 'verdict', reason })
   await close()
   await reopen()
 }
@@ -227,7 +227,7 @@ describe('the last copy', () => {
   })
 
   it('is not used again by a member that has no peers any more', async () => {
-    await (await reopen()).distrust('first')
+    await (await reopen()).distrust({ kind: 'verdict', reason: 'first' })
     await close()
     await expect(fixture.open()).rejects.toMatchObject({ code: 'DISTRUSTED' })
   })

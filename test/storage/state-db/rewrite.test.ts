@@ -223,7 +223,7 @@ it('does not undo a distrust decision', async () => {
   const { home: fixture, storage, writer } = await open(memoryFixture, { mayRepair: true })
   await purge(writer)
   const rejected = expect(storage.rewrite()).rejects.toThrow(/replaced/)
-  await storage.distrust('a test')
+  await storage.distrust({ kind: 'verdict', reason: 'a test' })
   await rejected
   const reopened = await (await fixture.crash()).open({ mayRepair: true })
   expect(reopened.isWaiting).toBe(true)

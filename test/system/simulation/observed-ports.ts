@@ -100,7 +100,7 @@ export function observedStates(watch: Watch, states: StateStorage): StateStorage
     },
     rewrite: () => states.rewrite(),
     finishErasure: (index) => states.finishErasure(index),
-    distrust: (reason) => states.distrust(reason),
+    distrust: (distrust) => states.distrust(distrust),
     receive: async () => {
       watch.onReceiving()
       const receiver = await states.receive()

@@ -1,5 +1,6 @@
 // Records that a state was distrusted because it is corrupt or differs from the majority's. The node sets it aside and
 // receives a snapshot. A second occurrence within a day suggests faulty memory or a faulty disk, so the node stops.
+import type { Distrust } from '../../../node/ports.ts'
 import { StateDirectoryError } from '../format/errors.ts'
 
 const DAY_MS = 86_400_000
@@ -10,33 +11,26 @@ export const SET_ASIDE = { directory: 'state-distrusted', reasonFile: 'reason' }
 export const LAST_RESORT =
   'If no member has a usable state, stop all nodes and run "quorate recover" with their data directories'
 
-/**
- * Whether the node itself found a fault in its files, which verification can refute. A state that the majority or an
- * operator has rejected may be wrong although it is intact. Earlier releases have stored nothing but these texts.
- */
-export const isFileFault = (reason: string): boolean =>
-  /^the state in .* is damaged: |pointer is missing, but | failed with ENOENT$/.test(reason)
-
-export interface DistrustRecord {
+export interface DistrustRecord extends Distrust {
   /** The number of the state. If it is still current, the next start replaces it. */
   readonly state: number
-  readonly reason: string
   /** Unix time in milliseconds. */
   readonly atMs: number
-  /** When the previous state was distrusted. 0 if that is unknown, because the pointer file was lost. */
-  readonly earlierAtMs?: number | undefined
+  /** The previous occurrence. It is unknown if the pointer file was lost. */
+  readonly earlier: { readonly atMs: number } | 'none' | 'unknown'
 }
 
-export const distrusted = (state: number, reason: string, earlier: DistrustRecord | undefined): DistrustRecord => ({
-  state,
+export const distrusted = (state: number, { kind, reason }: Distrust, earlier?: DistrustRecord): DistrustRecord => ({
+  kind,
   reason,
+  state,
   atMs: Date.now(),
-  earlierAtMs: earlier?.atMs,
+  earlier: earlier === undefined ? 'none' : { atMs: earlier.atMs },
 })
 
 /** Returns true if the previous state was distrusted less than a day before this one. */
-export const isRepeated = ({ atMs, earlierAtMs }: DistrustRecord): boolean =>
-  earlierAtMs !== undefined && atMs - earlierAtMs < DAY_MS
+export const isRepeated = ({ atMs, earlier }: DistrustRecord): boolean =>
+  typeof earlier === 'object' && atMs - earlier.atMs < DAY_MS
 
 /**
  * Throws if two states were distrusted within a day of each other, and the second occurrence is less than a day old.

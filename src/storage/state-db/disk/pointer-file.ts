@@ -6,6 +6,7 @@ import { HEX_ID } from '../../../lib/identifiers.ts'
 import { isCount } from '../../../lib/objects.ts'
 import type { ConfState, LogIndex, SnapshotMeta } from '../../../raft/types.ts'
 import { readWholeFile, type FileSystem } from '../../file-system.ts'
+import { decodeDistrust, encodeDistrust, type StoredDistrust } from './distrust-codec.ts'
 import type { DistrustRecord } from './distrust.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 
@@ -26,6 +27,19 @@ export interface StatePointer {
   readonly distrusted?: DistrustRecord | undefined
   /** No file on this node contains a value erased by a purge up to this index. Undefined before the first purge. */
   readonly erasedIndex?: LogIndex | undefined
+}
+
+/** What a pointer says about its current state. */
+export type PointerStatus =
+  | { readonly kind: 'trusted' }
+  /** The next start replaces the state. If `wasWaiting`, it is itself the empty replacement of an earlier one. */
+  | { readonly kind: 'distrusted'; readonly distrust: DistrustRecord; readonly wasWaiting: boolean }
+  /** The state is empty, and replaces the one in `distrust`. */
+  | { readonly kind: 'waiting'; readonly distrust: DistrustRecord | undefined }
+
+export function classifyPointer({ state, isWaiting = false, distrusted: distrust }: StatePointer): PointerStatus {
+  if (distrust?.state === state) return { kind: 'distrusted', distrust, wasWaiting: isWaiting }
+  return isWaiting ? { kind: 'waiting', distrust } : { kind: 'trusted' }
 }
 
 export class PointerFile {
@@ -67,7 +81,14 @@ export class PointerFile {
 
 /** Release 0.1.0 ignores the fields after `pendingMarker`. */
 function print({ state, pendingMarker, ...rest }: StatePointer): string {
-  const line = JSON.stringify({ format: POINTER_FORMAT, state, pendingMarker: pendingMarker ?? null, ...rest })
+  const distrusted = rest.distrusted && encodeDistrust(rest.distrusted)
+  const line = JSON.stringify({
+    format: POINTER_FORMAT,
+    state,
+    pendingMarker: pendingMarker ?? null,
+    ...rest,
+    distrusted,
+  })
   return `${line}\n${checksum(line)}\n`
 }
 
@@ -81,7 +102,7 @@ function parse(path: string, text: string): StatePointer {
     pendingMarker: SnapshotMeta | null
     receivedIndex?: number
     isWaiting?: boolean
-    distrusted?: DistrustRecord
+    distrusted?: StoredDistrust
     erasedIndex?: number
   }
   if (content.format !== POINTER_FORMAT) {
@@ -90,7 +111,8 @@ function parse(path: string, text: string): StatePointer {
       `${path} has format ${content.format}; this release reads format ${POINTER_FORMAT}. Use the release that wrote it.`,
     )
   }
-  const { state, pendingMarker, receivedIndex = 0, isWaiting = false, distrusted, erasedIndex } = content
+  const { state, pendingMarker, receivedIndex = 0, isWaiting = false, erasedIndex } = content
+  const distrusted = content.distrusted && decodeDistrust(content.distrusted)
   if (!Number.isSafeInteger(state) || state < 1)
     throw new StateCorruptionError(path, `it refers to the invalid state number ${state}`)
   if (pendingMarker !== null && !isSnapshotMeta(pendingMarker)) {

@@ -38,13 +38,7 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S8c',
     what: 'a distrusted state is used again after a restart',
-    patches: [
-      src(
-        'storage/state-db/state-storage.ts',
-        'pointer.distrusted?.state !== pointer.state',
-        'pointer.distrusted?.state !== 0',
-      ),
-    ],
+    patches: [src('storage/state-db/disk/pointer-file.ts', 'distrust?.state === state', 'distrust?.state === 0')],
     suites: ['test/node/integrity.slow.test.ts', 'test/storage/state-db/distrust.test.ts'],
     beyondSimulation,
   },
@@ -66,7 +60,7 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S10a',
     what: 'a second fault during the wait for a snapshot deletes the last copy',
-    patches: [src('storage/state-db/state-storage.ts', 'given.isWaiting !== true', 'given.state > 0')],
+    patches: [src('storage/state-db/opening.ts', 'given.isWaiting !== true', 'given.state > 0')],
     ...onDisk(KEPT, 'during the wait'),
   },
   {
@@ -80,7 +74,7 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S10c',
     what: 'recover offers a state that the majority or an operator rejected',
-    patches: [src('restore/survivors.ts', '!isFileFault(distrusted.reason)', "distrusted.reason === ''")],
+    patches: [src('restore/survivors.ts', "distrust?.kind === 'verdict'", "distrust?.reason === ''")],
     ...onDisk(RESTORED, 'never offers'),
   },
   {
@@ -95,11 +89,11 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
     patches: [
       src(
         'storage/state-db/verify.ts',
-        'await checkState({ ...shares, engine, limiter, where }, meta)',
-        'void [checkState, shares]',
+        'await checkState({ ...options, engine, limiter, where }, meta)',
+        'void checkState',
       ),
     ],
-    ...onDisk(RESTORED, 'a lost record'),
+    ...onDisk('test/storage/state-db/verify.test.ts', 'a lost record'),
   },
   {
     id: 'S10f',
@@ -112,7 +106,7 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S10g',
     what: 'an outvoted state inherits the reason of a later fault',
-    patches: [src('restore/distrusted-state.ts', 'distrusted.earlierAtMs === undefined', 'distrusted.atMs > 0')],
+    patches: [src('restore/distrusted-state.ts', "distrust.earlier === 'none'", 'distrust.atMs > 0')],
     ...onDisk(RESTORED, 'earlier occurrence'),
   },
   {

@@ -162,7 +162,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'S6',
     what: 'a snapshot includes changes made after it was opened',
-    patches: [state('state-storage.ts', 'return { engine: copied, where', 'return { engine, where')],
+    patches: [state('opening.ts', 'return { engine: copied, where', 'return { engine, where')],
     suites: [SNAPSHOT],
   },
   {
@@ -319,7 +319,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     what: 'a node keeps acknowledging writes after its directory was replaced by a copy',
     patches: [
       {
-        file: 'src/storage/file-monitor.ts',
+        file: 'src/storage/monitored-file.ts',
         find: 'now.dev !== opened.dev || now.ino !== opened.ino',
         replace: 'false',
       },
