@@ -45,6 +45,8 @@ const QUICK = find(
     ...under('api', 'conventions', 'kv', 'lib', 'node', 'raft', 'stores', 'storage/wal', 'transport'),
     ...under('server/budget', 'server/config', 'scripts/docs'),
     'test/storage/*.test.ts',
+    'test/storage/state-db/{opening,distrust,distrust-codec,verify}.test.ts',
+    'test/server/{reopening,restart-policy}.test.ts',
     'test/system/mutation/patches.test.ts',
     tagged('quick'),
   ],

@@ -1,6 +1,7 @@
 // Records the disk operations of a real process, including those of LevelDB, and rebuilds what a power failure after
 // each of them would leave. A file keeps the content of its last sync, and is empty if it was never synced.
 import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -18,11 +19,14 @@ interface Entry {
 export type DiskImage = readonly (readonly [path: string, content: string])[]
 
 export class PowerFailures {
-  /** The directory that is recorded. It is empty at first. */
+  /** The directory that is recorded. It is empty at first; see `begin`. */
   readonly root: string
   /** The variables for the process to record. */
   readonly env: Readonly<Record<string, string>>
   readonly #recording: string
+  #firstStep = 0
+  /** Maps the names of saved contents to the first one with the same bytes, and hashes to that name. */
+  readonly #canonical = new Map<string, string>()
 
   constructor(folder: string, compiler: string) {
     const library = join(folder, 'record-syncs.so')
@@ -32,6 +36,13 @@ export class PowerFailures {
     for (const directory of [this.root, this.#recording]) fs.mkdirSync(directory)
     // Operations that libuv submits through io_uring would bypass the library.
     this.env = { LD_PRELOAD: library, RECORD_ROOT: this.root, RECORD_TO: this.#recording, UV_USE_IO_URING: '0' }
+  }
+
+  /** Makes everything in `root` durable, and omits the steps before that state. */
+  begin(): void {
+    const paths = ['.', ...fs.readdirSync(this.root, { recursive: true, encoding: 'utf8' })]
+    execFileSync('sync', paths, { cwd: this.root, env: { ...process.env, ...this.env } })
+    this.#firstStep += this.steps.length - 1
   }
 
   /**
@@ -52,19 +63,38 @@ export class PowerFailures {
       .readFileSync(join(this.#recording, 'journal'), 'utf8')
       .split(/^step /m)
       .slice(1)
-    return steps.map((step) => {
+    const images = steps.map((step) => {
       const root = /^\d+/.exec(step)![0]
       const entries = [...step.matchAll(/^entry (\d+) (\d+) (\d) (.*)$/gm)]
         .map(([, parent, inode, kind, name]) => ({ parent, inode, isDirectory: kind === '1', name }))
         .sort((a, b) => a.name.localeCompare(b.name))
       const entriesOf = (inode: string): Entry[] => entries.filter(({ parent }) => parent === inode)
-      const [, synced, saved] = /^synced (\d+) (\d+)$/m.exec(step) ?? []
+      const [, synced, saved] = /^synced (\d+) (\S+)$/m.exec(step) ?? []
       if (synced !== undefined) {
-        contents.set(synced, saved)
+        contents.set(synced, this.#canonicalName(saved))
         syncedEntries.set(synced, entriesOf(synced))
       }
       return [imageOf(root, entriesOf), imageOf(root, (inode) => syncedEntries.get(inode) ?? [])]
     })
+    return images.slice(this.#firstStep)
+  }
+
+  /** Equal contents get equal names, so that `distinct` recognizes them. */
+  #canonicalName(saved: string): string {
+    const path = join(this.#recording, saved)
+    if (!this.#canonical.has(saved) && fs.existsSync(path)) {
+      const hash = createHash('sha1').update(fs.readFileSync(path)).digest('hex')
+      const name = fs.statSync(path).size === 0 ? 'empty' : (this.#canonical.get(hash) ?? saved)
+      this.#canonical.set(hash, name).set(saved, name)
+    }
+    return this.#canonical.get(saved) ?? saved
+  }
+
+  /** Returns the content of a file in an image, or undefined if it has no such file. */
+  read(image: DiskImage, path: string): Buffer | undefined {
+    const [, content = 'directory'] = image.find(([name]) => name === path) ?? []
+    if (content === 'directory') return undefined
+    return content === 'empty' ? Buffer.alloc(0) : fs.readFileSync(join(this.#recording, content))
   }
 
   /** Creates the directory `to` from an image. */

@@ -1,6 +1,6 @@
 // Preloaded into a process to record what a power failure would leave of the directory RECORD_ROOT. After each sync,
 // rename, removal and new directory, it appends the whole tree to RECORD_TO/journal, and saves the file that was synced.
-// power-failures.ts reads the result.
+// power-failures.ts reads the result. Several processes may record, but not at the same time.
 #define _GNU_SOURCE
 #include <dirent.h>
 #include <dlfcn.h>
@@ -34,7 +34,14 @@ static void pin(const char *path, ino_t inode) {
   open(path, O_PATH | O_CLOEXEC);
 }
 
-static void list(FILE *journal, const char *directory, ino_t parent) {
+// Pins end with their process, so the time of creation distinguishes files for the next process.
+static unsigned long id_of(const char *path) {
+  struct statx found = {0};
+  statx(AT_FDCWD, path, 0, STATX_INO | STATX_BTIME, &found);
+  return found.stx_ino * 1000000000 + (found.stx_mask & STATX_BTIME ? found.stx_btime.tv_nsec : 0);
+}
+
+static void list(FILE *journal, const char *directory, unsigned long parent) {
   DIR *entries = opendir(directory);
   if (entries == NULL) return;
   for (struct dirent *entry; (entry = readdir(entries)) != NULL;) {
@@ -44,8 +51,10 @@ static void list(FILE *journal, const char *directory, ino_t parent) {
     if (entry->d_name[0] == '.' || !is_recorded(path) || stat(path, &found) != 0) continue;
     pin(path, found.st_ino);
     int is_directory = S_ISDIR(found.st_mode);
-    fprintf(journal, "entry %lu %lu %d %s\n", parent, found.st_ino, is_directory, entry->d_name);
-    if (is_directory) list(journal, path, found.st_ino);
+    unsigned long id = id_of(path);
+    if (id == 0) continue;
+    fprintf(journal, "entry %lu %lu %d %s\n", parent, id, is_directory, entry->d_name);
+    if (is_directory) list(journal, path, id);
   }
   closedir(entries);
 }
@@ -54,25 +63,26 @@ static void save(FILE *journal, const char *link) {
   char path[PATH_MAX];
   struct stat found;
   stat(link, &found);
-  fprintf(journal, "synced %lu %d\n", found.st_ino, ++saved_count);
-  if (S_ISDIR(found.st_mode)) return;
-  snprintf(path, sizeof path, "%s/%d", getenv("RECORD_TO"), saved_count);
-  int from = open(link, O_RDONLY), to = open(path, O_WRONLY | O_CREAT, 0600);
-  while (sendfile(to, from, NULL, INT_MAX) > 0) continue;
-  close(from);
-  close(to);
+  saved_count++;
+  snprintf(path, sizeof path, "%s/%d-%d", getenv("RECORD_TO"), getpid(), saved_count);
+  if (!S_ISDIR(found.st_mode)) {
+    int from = open(link, O_RDONLY), to = open(path, O_WRONLY | O_CREAT, 0600);
+    while (sendfile(to, from, NULL, INT_MAX) > 0) continue;
+    close(from);
+    close(to);
+  }
+  fprintf(journal, "synced %lu %d-%d\n", id_of(link), getpid(), saved_count);
 }
 
 // `synced` is a path of the file or directory that was synced, or NULL.
 static void record(const char *synced) {
   char path[PATH_MAX];
-  struct stat root;
   pthread_mutex_lock(&mutex);
   snprintf(path, sizeof path, "%s/journal", getenv("RECORD_TO"));
   FILE *journal = fopen(path, "ae");
-  stat(getenv("RECORD_ROOT"), &root);
-  fprintf(journal, "step %lu\n", root.st_ino);
-  list(journal, getenv("RECORD_ROOT"), root.st_ino);
+  unsigned long root = id_of(getenv("RECORD_ROOT"));
+  fprintf(journal, "step %lu\n", root);
+  list(journal, getenv("RECORD_ROOT"), root);
   if (synced != NULL) save(journal, synced);
   fclose(journal);
   pthread_mutex_unlock(&mutex);

@@ -10,6 +10,7 @@ import type { Preamble } from '../../backup/format/preamble.ts'
 import { restoreBackup } from '../../restore/from-backup.ts'
 import { dryRunRestore } from '../../restore/dry-run.ts'
 import { isBucket, readKeyFiles } from '../../backup/schedule/open-archive.ts'
+import { makeDurableDirectories } from '../../storage/make-directories.ts'
 import { openArchiveAt, isArchive, list, type ArchiveCommandOptions } from './archive.ts'
 import { verifyArchive, type VerifyOptions } from './verify-archive.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
@@ -184,7 +185,7 @@ async function fileFor(target: string, { member, takenAtMs, revision }: Preamble
     target.endsWith(sep) ||
     (await fs.stat(target).catch(() => undefined))?.isDirectory() === true
   if (!isDirectory) return target
-  await fs.mkdir(target, { recursive: true })
+  await makeDurableDirectories(target, 0o777)
   const time = new Date(takenAtMs).toISOString().replace(/[-:]|\.\d+/g, '')
   return join(target, `${member}-${time}-${revision}.backup`)
 }

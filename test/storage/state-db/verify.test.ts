@@ -1,0 +1,52 @@
+// Verifying and salvaging an offline state. A restore runs both in a child process.
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
+import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { recordKey } from '../../../src/storage/state-db/format/keys.ts'
+import { salvageState } from '../../../src/storage/state-db/salvage.ts'
+import { verifyStored } from '../../../src/storage/state-db/verify.ts'
+import { withDatabase } from '../../support/state-files.ts'
+import { levelFixture, realClock, recordDigest, rowDigest, Writer } from './support.ts'
+
+const KEYS = 100
+const options = { recordDigest, rowDigest, clock: realClock }
+let fixture, store, old, latest
+
+beforeEach(async () => {
+  fixture = await levelFixture()
+  store = new LevelDbStore(`${fixture.directory}/state`, nodeFileSystem, LEVELDB_DEFAULTS)
+  const { current } = await fixture.open()
+  const writer = new Writer(current)
+  const writes = (value) => Array.from({ length: KEYS }, (_, nth) => [`k${nth}`, Buffer.from(value)])
+  old = await writer.txn([...writes('old'), ['gone', Buffer.from('old')]])
+  latest = await writer.txn([['gone', undefined], ...writes('new').reverse()])
+  await current.close()
+})
+afterEach(() => fixture.dispose())
+
+const damage = ({ revision }, change) =>
+  withDatabase(`${store.describe(1)}/records/0-0`, (db) => change(db, recordKey({ revision, sub: 50 })))
+const overwrite = (db, key) => db.put(key, Buffer.alloc(20, 1))
+
+it('verification reports its progress', async () => {
+  const reported = []
+  await verifyStored(store, 1, 'here', { ...options, onProgress: (keys) => reported.push(keys) })
+  expect([reported[0], reported.at(-1), reported.length > 2]).toEqual([0, KEYS, true])
+})
+
+it.each([
+  ['a lost record', (db, key) => db.del(key)],
+  ['a damaged record', overwrite],
+])('a state with %s of a current value is neither accepted nor salvaged', async (_, change) => {
+  await damage(latest, change)
+  await expect(verifyStored(store, 1, 'here', options)).rejects.toMatchObject({ code: 'STATE_CORRUPTION' })
+  await expect(salvageState(store, 1, options)).rejects.toMatchObject({ code: 'STATE_CORRUPTION' })
+  expect(await store.list()).toEqual([1])
+})
+
+it('a state with damaged history passes once it is salvaged', async () => {
+  await damage(old, overwrite)
+  await expect(verifyStored(store, 1, 'here', options)).rejects.toMatchObject({ code: 'STATE_CORRUPTION' })
+  await salvageState(store, 1, options)
+  expect(await verifyStored(store, 2, 'here', options)).toMatchObject({ liveKeys: KEYS, digest: latest.digest })
+})
