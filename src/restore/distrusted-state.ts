@@ -75,7 +75,7 @@ export async function copyDistrusted(
   let best: DistrustedCopy | undefined
   let failure: unknown
   for (const { path, distrust } of await findDistrusted(from)) {
-    const copy = await copyVerified(path, trial, { maySalvage: false, onProgress }).catch(
+    const copy = await copyVerified(path, trial, { scope: 'everything', onProgress }).catch(
       (error: unknown) => void (failure ??= error),
     )
     // This also skips the empty state with which a member waits.

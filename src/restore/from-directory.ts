@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { constants, existsSync, promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import type { KvMeta } from '../kv/types.ts'
-import type { Distrust, LostCluster, MemberInfo, RaftStorage } from '../node/ports.ts'
+import type { Distrust, LostCluster, MemberInfo, RaftStorage, StateStorage } from '../node/ports.ts'
 import type { EntryId, LogEntry } from '../raft/index.ts'
 import type { DirectoryIdentity } from '../storage/identity-file.ts'
 import { lockReadOnly } from '../storage/directory-lock.ts'
@@ -28,11 +28,10 @@ export interface SurvivorIdentity {
 
 export async function readSurvivorIdentity(path: string): Promise<SurvivorIdentity> {
   const identity = (await readSmallFile(nodeFileSystem, `${path}/identity`)) as DirectoryIdentity | undefined
-  if (identity === undefined)
-    throw new DataDirectoryError(
-      'INCOMPLETE',
-      `${path} is not the data directory of a node: it has no file named identity`,
-    )
+  if (identity === undefined) {
+    const reason = existsSync(path) ? 'it has no file named identity' : 'it does not exist, so check the path'
+    throw new DataDirectoryError('INCOMPLETE', `${path} is not the data directory of a node: ${reason}`)
+  }
   const { name, clusterId, members, lostClusters = [] } = identity
   return { name, clusterId, members, lostClusters }
 }
@@ -98,18 +97,27 @@ async function restoreLocked(
     try {
       const replay = new Replay(states.current, destination.clock)
       const { meta } = states.current
+      // Until the state closes, this keeps a compaction in the log from sweeping the history, which is gone.
+      states.current.openView()
       const scratch = `${staging.groupPath}/source`
       const log = await openCopiedLog(destination, group, scratch, meta.index)
+      let entries: readonly LogEntry[] | undefined
       try {
         if (distrusted !== undefined) checkAgainstLog(log, meta, path)
-        if (log !== undefined) await replay.apply(entriesAfter(log, meta, path))
-        else destination.logger.warn({}, `the log in ${path} is damaged; the entries after ${meta.index} are lost`)
+        entries = log && entriesAfter(log, states, path)
       } finally {
         await log?.close()
       }
+      if (entries !== undefined) await replay.apply(entries)
+      else destination.logger.warn({}, `the log in ${path} is damaged; the entries after ${meta.index} are lost`)
       await fs.rm(scratch, { recursive: true, force: true })
       const { term, index } = states.current.meta
-      const source = { meta, last: { term, index }, isLogDamaged: log === undefined, distrust: distrusted?.distrust }
+      const source = {
+        meta,
+        last: { term, index },
+        isLogDamaged: entries === undefined,
+        distrust: distrusted?.distrust,
+      }
       const result = await staging.finish(states, replay)
       return { source, result: { ...result, ...(distrusted && { warnings: [distrustWarning(distrusted.distrust)] }) } }
     } catch (error) {
@@ -125,7 +133,7 @@ async function restoreLocked(
 async function copyState(from: string, to: string, onProgress: VerifyProgress | undefined): Promise<void> {
   const pointer = await usablePointer(from)
   const { state } = await copyVerified(`${from}/state/${pointer.state}`, `${to}/state`, {
-    maySalvage: true,
+    scope: 'current-data',
     onProgress,
   })
   // The log fills the empty state of a waiting member. The new node has no leader to wait for.
@@ -178,15 +186,18 @@ export async function openCopiedLog(
 }
 
 /**
- * Returns the entries that continue the state. Throws if there is a gap between the state and the log. After a crash
- * during the installation of a snapshot, the log may end earlier, or have entries of a former leader. It then has none.
+ * Returns the entries that continue the state, or undefined if the log has lost its end. Throws if there is a gap between
+ * the state and the log.
  */
-function entriesAfter(log: RaftStorage, applied: EntryId, path: string): readonly LogEntry[] {
+function entriesAfter(log: RaftStorage, states: StateStorage, path: string): readonly LogEntry[] | undefined {
+  const applied = states.current.meta
   const { tail } = log.recovered
   if (tail.prev.index > applied.index)
     throw new DataDirectoryError(
       'INCOMPLETE',
       `the log in ${path} starts after entry ${tail.prev.index}, but its state ends at entry ${applied.index}: the node was waiting for a snapshot`,
     )
-  return hasEntry(tail, applied) ? tail.entries.slice(applied.index - tail.prev.index) : []
+  if (hasEntry(tail, applied)) return tail.entries.slice(applied.index - tail.prev.index)
+  // A snapshot that was just installed supersedes the log, which may end earlier or have entries of a former leader.
+  return states.pendingMarker?.index === applied.index ? [] : undefined
 }

@@ -63,10 +63,10 @@ export async function examineSurvivor(
     clusterId = identity.clusterId
     return { ...identity, ...(await tryRestore(path, observe)) }
   } catch (error) {
-    const reason = damageOf(error)
-    const inLog = path === undefined ? undefined : await lastInLog(path, logger).catch((next) => void damageOf(next))
+    checkIsDamage(error)
+    const inLog = path === undefined ? undefined : await lastInLog(path, logger).catch(checkIsDamage)
     const known = [...seen, ...(inLog === undefined ? [] : [inLog])].map((last) => ({ last }))
-    return { path: given, reason, clusterId, last: mostUpToDate(known)?.last }
+    return { path: given, reason: withoutAdvice(asError(error)), clusterId, last: mostUpToDate(known)?.last }
   }
 }
 
@@ -78,13 +78,13 @@ async function tryRestore(
   const attempt = (acceptsDistrusted: boolean) =>
     dryRunRestore((destination) => restoreDirectory(destination, path, { acceptsDistrusted, onProgress }))
   const { source } = await attempt(false).catch(async (error: unknown) => {
-    damageOf(error)
-    if ((await findDistrusted(`${path}/groups/0`)).length === 0) throw error
+    if (!isDamage(error) || (await findDistrusted(`${path}/groups/0`)).length === 0) throw error
     return await attempt(true)
   })
   const { meta, last, isLogDamaged, distrust } = source
   if (distrust?.kind === 'verdict')
     throw new DataDirectoryError('INCOMPLETE', `its state was distrusted, and may be wrong: ${distrust.reason}`)
+  if (last.index === 0) throw new DataDirectoryError('INCOMPLETE', 'its node has not received any data yet')
   const { term, index, revision, liveKeys: keys, digest } = meta
   const applied = { term, index }
   return {
@@ -120,20 +120,21 @@ const isTemporaryDirectoryFault = ({ code, syscall, message, cause }: NodeJS.Err
   /No space left on device|Disk quota exceeded/.test(message) ||
   (cause instanceof Error && isTemporaryDirectoryFault(cause))
 
-/**
- * Describes the damage, without advice. Throws if the error says nothing about the directory, because skipping it could
- * lose writes.
- */
-function damageOf(thrown: unknown): string {
+function isDamage(thrown: unknown): boolean {
   const error: NodeJS.ErrnoException = asError(thrown)
-  if (isTemporaryDirectoryFault(error))
-    throw new DataDirectoryError(
-      'NOT_WRITABLE',
-      `a trial restore in ${tmpdir()} failed: ${error.message}. Set TMPDIR to a directory with space for the largest data directory`,
-      error,
-    )
-  if (NOT_DAMAGE.has(error.code)) throw error
-  return withoutAdvice(error)
+  return !NOT_DAMAGE.has(error.code) && !isTemporaryDirectoryFault(error)
+}
+
+/** Throws if the error says nothing about the directory, because skipping that directory could lose writes. */
+function checkIsDamage(thrown: unknown): undefined {
+  if (isDamage(thrown)) return undefined
+  const error = asError(thrown)
+  if (!isTemporaryDirectoryFault(error)) throw error
+  throw new DataDirectoryError(
+    'NOT_WRITABLE',
+    `a trial restore in ${tmpdir()} failed: ${error.message}. Set TMPDIR to a directory with twice the space of the largest data directory`,
+    error,
+  )
 }
 
 /** Compares logs as Raft does: the one with the higher last term is more up to date, or else the longer one. */

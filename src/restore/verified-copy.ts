@@ -1,5 +1,5 @@
-// Copies a state of a stopped node, and verifies the copy. LevelDB aborts on some kinds of damage, such as a zeroed
-// page, so a child process reads the copy first.
+// Copies a state of a stopped node, and rebuilds a verified state from the copy. LevelDB aborts on some kinds of
+// damage, such as a zeroed page, so only a child process reads the copy.
 import { once } from 'node:events'
 import { promises as fs, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -9,7 +9,7 @@ import { forkChild } from '../platform/fork-child.ts'
 import { SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
 import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
 import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
-import type { VerifyMessage, VerifyOutcome, VerifyTask } from './verify-main.ts'
+import type { VerifyMessage, VerifyOutcome, VerifyScope } from './verify-main.ts'
 
 /** Built from verify-main.ts. */
 const PROGRAM = 'dist/bundle/verify.js'
@@ -18,14 +18,13 @@ const PROGRAM = 'dist/bundle/verify.js'
 const INTERRUPTIONS: ReadonlySet<unknown> = new Set(['SIGKILL', 'SIGTERM', 'SIGINT', 'SIGHUP', 0, 1])
 
 export interface VerifiedCopy {
-  /** The number of the copy. Opening it removes any others. */
+  /** The number of the rebuilt state, which has no history. Opening it removes the others. */
   readonly state: number
   readonly meta: KvMeta
 }
 
 export interface CopyOptions {
-  /** Drop the history if it is damaged. Otherwise, any damage is an error. */
-  readonly maySalvage: boolean
+  readonly scope: VerifyScope
   readonly onProgress: VerifyProgress | undefined
 }
 
@@ -37,8 +36,7 @@ export async function copyVerified(path: string, states: string, options: CopyOp
   await fs.rm(`${copy}/${SET_ASIDE.reasonFile}`, { force: true })
   for (const manifest of await manifestsWithoutCurrent(copy))
     await fs.writeFile(join(dirname(manifest), 'CURRENT'), `${basename(manifest)}\n`)
-  let outcome = await runChild(states, 'verify', options)
-  if (outcome.kind !== 'passed' && options.maySalvage) outcome = await runChild(states, 'salvage', options)
+  const outcome = await runChild(states, options)
   if (outcome.kind === 'passed') return outcome
   if (outcome.kind === 'damaged') throw new StateCorruptionError(path, outcome.detail.replaceAll(copy, path))
   throw Object.assign(new Error(outcome.message.replaceAll(copy, path)), { code: outcome.code })
@@ -52,8 +50,8 @@ export async function manifestsWithoutCurrent(state: string): Promise<string[]> 
     .filter((path) => (statSync(join(dirname(path), 'CURRENT'), { throwIfNoEntry: false })?.size ?? 0) === 0)
 }
 
-async function runChild(states: string, task: VerifyTask, { onProgress }: CopyOptions): Promise<VerifyOutcome> {
-  const child = forkChild(packageFile(PROGRAM), [states, task], { execArgv: [], serialization: 'advanced' })
+async function runChild(states: string, { scope, onProgress }: CopyOptions): Promise<VerifyOutcome> {
+  const child = forkChild(packageFile(PROGRAM), [states, scope], { execArgv: [], serialization: 'advanced' })
   let outcome: VerifyOutcome | undefined
   child.on('message', (message: VerifyMessage) => {
     if (message.kind === 'progress') onProgress?.(message.keys, message.meta)

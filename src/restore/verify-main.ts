@@ -1,4 +1,4 @@
-// The child process of verified-copy.ts. It verifies or salvages state 1 in a directory of copies.
+// The child process of verified-copy.ts. It rebuilds state 1 in a directory of copies.
 import { recordHash, rowHash } from '../kv/digest.ts'
 import type { KvMeta } from '../kv/types.ts'
 import { DecodeError } from '../lib/bytes.ts'
@@ -10,7 +10,8 @@ import { salvageState } from '../storage/state-db/salvage.ts'
 import { verifyStored } from '../storage/state-db/verify.ts'
 import { systemClock } from '../system-clock.ts'
 
-export type VerifyTask = 'verify' | 'salvage'
+/** Which part of a state must be intact. */
+export type VerifyScope = 'current-data' | 'everything'
 
 export type VerifyOutcome =
   /** `state` is the number of the copy that has passed. */
@@ -29,14 +30,13 @@ function onProgress(keys: number, meta: KvMeta): void {
   process.send!({ kind: 'progress', keys, meta } satisfies VerifyMessage)
 }
 
-async function run(directory: string, task: VerifyTask): Promise<VerifyOutcome> {
+async function run(directory: string, scope: VerifyScope): Promise<VerifyOutcome> {
   const store = new LevelDbStore(directory, nodeFileSystem, LEVELDB_DEFAULTS)
   const options = { recordDigest: recordHash, rowDigest: rowHash, clock: systemClock, onProgress }
-  for (const leftover of await store.list()) if (leftover > 1) await store.remove(leftover)
   const state = (await store.isTorn(1)) ? 2 : 1
   if (state === 2) await store.copy(1, 2, 'repairing')
-  if (task === 'salvage') return { kind: 'passed', state: state + 1, meta: await salvageState(store, state, options) }
-  return { kind: 'passed', state, meta: await verifyStored(store, state, store.describe(state), options) }
+  if (scope === 'everything') await verifyStored(store, state, store.describe(state), options)
+  return { kind: 'passed', state: state + 1, meta: await salvageState(store, state, options) }
 }
 
 function outcomeOf(error: Error & { readonly code?: unknown }): VerifyOutcome {
@@ -47,6 +47,6 @@ function outcomeOf(error: Error & { readonly code?: unknown }): VerifyOutcome {
 }
 
 process.on('disconnect', () => process.exit())
-void run(process.argv[2]!, process.argv[3] as VerifyTask)
+void run(process.argv[2]!, process.argv[3] as VerifyScope)
   .catch((error: unknown) => outcomeOf(asError(error)))
   .then((outcome) => process.send!(outcome, () => process.disconnect()))

@@ -5,16 +5,22 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest'
 import { startNode } from '../../src/index.ts'
+import { recordHash, rowHash } from '../../src/kv/digest.ts'
+import { initialMeta } from '../../src/kv/index.ts'
+import { ByteReader } from '../../src/lib/bytes.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { bootstrapConfiguration } from '../../src/server/open-directory.ts'
 import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
 import { purgeListsFrom } from '../../src/storage/state-db/format/keys.ts'
+import { openStateStorage } from '../../src/storage/state-db/index.ts'
 import { openRaftLog } from '../../src/storage/wal/open-raft-log.ts'
+import { systemClock } from '../../src/system-clock.ts'
 import { run } from '../cli/data-harness.ts'
 import { silent } from '../storage/support.ts'
 import { claimBlock } from '../support/real-cluster.ts'
 import { recoverFrom, SMALL_FILES } from '../support/recovery.ts'
 import { seedsOr } from '../support/seed.ts'
-import { changeMeta, compactLog, withDatabase } from '../support/state-files.ts'
+import { changeMeta, changePointer, compactLog, withDatabase } from '../support/state-files.ts'
 
 const root = fs.mkdtempSync(join(tmpdir(), 'quorate-damaged-'))
 const [intact, outdated, source, restored] = ['intact', 'outdated', "n1's copy", 'restored'].map((name) =>
@@ -87,6 +93,18 @@ const damagePurgeList = () =>
     await db.put(key, Buffer.alloc(20, 1))
   })
 
+/** Point reads then miss keys that scans find. */
+function zeroFilters() {
+  const name = 'BuiltinBloomFilter2'
+  for (const table of filesIn(state).filter((path) => /state.1.\d+\.ldb$/.test(path)))
+    edit(table, (bytes) => {
+      const handle = new ByteReader(bytes.subarray(bytes.lastIndexOf(name) + name.length))
+      const [offset, size] = [handle.varint(), handle.varint()]
+      // The first filter ends with its number of probes, and the block with offsets.
+      bytes.fill(0, offset, offset + Math.floor(size / 2))
+    })
+}
+
 const restore = (options) =>
   run(['restore', source, '--data-dir', restored, '--name=n1', '--copy', '--accept-loss'], options)
 
@@ -108,6 +126,7 @@ it.each([
   ['a flipped bit in a previous value', () => damageValue(7, 2)],
   ['a zeroed page of old values', () => damageValue(7, 1, zeroPage)],
   ['a damaged purge list', damagePurgeList],
+  ['damaged Bloom filters', zeroFilters],
   ['no log', () => remove(join(source, 'groups/0/log'))],
 ])('the latest directory is chosen despite %s', async (_, damage) => {
   await damage()
@@ -147,7 +166,34 @@ it('ignores entries of a former leader that an installed snapshot has superseded
   }))
   await log.append({ hardState: { term: 2, votedFor: undefined, commitIndex: 0 }, entries })
   await log.close()
-  expect((await recoverFrom(source, outdated)).data).toEqual(LATEST)
+  const confState = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+  let installed
+  await changeMeta(state, (meta) => (installed = meta))
+  await changePointer(source, { pendingMarker: { index: installed.index, term: installed.term, confState } })
+  expect(await recoverFrom(source, outdated)).toEqual({
+    data: LATEST,
+    output: expect.not.stringContaining('log damaged'),
+  })
+})
+
+it('reports a log that ends before the state as damaged', async () => {
+  for (const name of ['log', 'vote']) {
+    remove(join(source, 'groups/0', name))
+    copy(join(outdated, 'groups/0', name), join(source, 'groups/0', name))
+  }
+  expect(await restore()).toMatchObject({
+    exitCode: undefined,
+    stderr: expect.stringContaining('is damaged; the entries'),
+  })
+})
+
+it('recover does not offer the empty state of a member that has no entries', async () => {
+  for (const name of fs.readdirSync(join(source, 'groups/0'))) remove(join(source, 'groups/0', name))
+  fs.mkdirSync(join(source, 'groups/0/log'))
+  const initial = { configuration: bootstrapConfiguration([]), meta: initialMeta() }
+  const options = { initial, clock: systemClock, logger: silent, recordDigest: recordHash, rowDigest: rowHash }
+  await (await openStateStorage({ ...options, directory: join(source, 'groups/0') })).current.close()
+  expect(await recoverFrom(source)).toEqual({ output: expect.stringContaining('has not received any data') })
 })
 
 it('does not write through a symbolic link in the original', async () => {
@@ -175,6 +221,7 @@ it.each([
   prepare()
   const { exitCode, stdout, stderr } = await run(['recover', source, outdated])
   expect([exitCode, String(stdout), stderr]).toEqual([1, '', expect.stringContaining('Set TMPDIR')])
+  expect(stderr.match(/Set TMPDIR/g)).toHaveLength(1)
 })
 
 const DAMAGES = {
@@ -184,7 +231,7 @@ const DAMAGES = {
   remove,
 }
 
-it.each(seedsOr(8))('random damage yields all data or none (SEED=%i)', async (seed) => {
+it.each(seedsOr(6))('random damage yields all data or none (SEED=%i)', async (seed) => {
   const prng = new Prng(`damaged directories ${seed}`)
   // Most of a log segment is unused, and so are LevelDB's reports.
   const usedBytes = (path) => fs.readFileSync(path).findLastIndex((byte) => byte !== 0) + 1

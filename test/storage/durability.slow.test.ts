@@ -3,10 +3,11 @@ import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, it } from 'vitest'
-import { PowerFailures } from '../support/power-failures.ts'
+import { afterAll, beforeEach, expect, it } from 'vitest'
+import { distinct, PowerFailures } from '../support/power-failures.ts'
 import { programFor } from '../support/programs.ts'
-import { checkDurable, OPERATIONS } from './durable-operations.ts'
+import { withDatabase } from '../support/state-files.ts'
+import { checkDurable, checkPointer, OPERATIONS, SWITCHES } from './durable-operations.ts'
 
 const folder = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), 'quorate-durability-')))
 afterAll(() => fs.rmSync(folder, { recursive: true }))
@@ -23,9 +24,23 @@ function record(compiler) {
 }
 
 let recording
-
-it.for(Object.keys(OPERATIONS))('%s is durable', async (name, context) => {
+beforeEach((context) => {
   if (process.platform !== 'linux') context.skip('the preloaded library needs Linux')
   recording ??= record(programFor(context, 'cc'))
-  await checkDurable(recording.failures, recording.steps, name)
+})
+
+it.each(Object.keys(OPERATIONS))('%s is durable', (name) => checkDurable(recording.failures, recording.steps, name))
+
+it.each(Object.keys(SWITCHES))('during %s, the pointer file always names a complete state', (name) =>
+  checkPointer(recording.failures, recording.steps, name),
+)
+
+it('a partition can be opened as soon as it has its name', async () => {
+  const partition = 'beginning a partition/state/1/records/1-10'
+  const images = distinct(recording.steps.flat().filter((image) => image.some(([path]) => path === partition)))
+  expect(images.length).toBeGreaterThan(2)
+  for (const [nth, image] of images.entries()) {
+    recording.failures.write(image, join(folder, `image-${nth}`))
+    await withDatabase(join(folder, `image-${nth}`, partition), (database) => database.open())
+  }
 })

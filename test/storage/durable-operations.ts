@@ -8,9 +8,14 @@ import { Level } from 'level'
 import { DirectoryBackend } from '../../src/backup/schedule/directory-backend.ts'
 import { deliverToken } from '../../src/cli/auth/token-output.ts'
 import { replaceFile } from '../../src/cli/shared/files.ts'
+import { crc32 } from '../../src/lib/checksum.ts'
 import { LineWriter } from '../../src/mapreduce/line-writer.ts'
+import { Replay } from '../../src/restore/replay.ts'
+import { StagingDirectory } from '../../src/restore/staging-directory.ts'
 import { openAmnesiaFlag } from '../../src/storage/amnesia-flag.ts'
+import { openDataDirectory } from '../../src/storage/data-directory.ts'
 import { eraseRetired } from '../../src/storage/erase-retired.ts'
+import { FileMonitor } from '../../src/storage/file-monitor.ts'
 import { createZeroFilled } from '../../src/storage/file-system.ts'
 import { makeDurableDirectories } from '../../src/storage/make-directories.ts'
 import { nodeFileSystem as fileSystem } from '../../src/storage/node-file-system.ts'
@@ -19,10 +24,21 @@ import { readSmallFile, replaceSmallFile } from '../../src/storage/small-file.ts
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../../src/storage/state-db/disk/leveldb-engine.ts'
 import { PointerFile } from '../../src/storage/state-db/disk/pointer-file.ts'
 import { recordKey } from '../../src/storage/state-db/format/keys.ts'
+import { openStateStorage } from '../../src/storage/state-db/index.ts'
 import { openRaftLog } from '../../src/storage/wal/open-raft-log.ts'
 import { VoteFile } from '../../src/storage/wal/vote-file.ts'
 import { setAside } from '../../src/stores/store-directory.ts'
+import { systemClock } from '../../src/system-clock.ts'
 import type { PowerFailures } from '../support/power-failures.ts'
+import {
+  CONFIGURATION,
+  INITIAL_META,
+  memoryFixture,
+  recordDigest,
+  rowDigest,
+  transfer,
+  Writer,
+} from './state-db/support.ts'
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} }
 const POINTER = { state: 1, pendingMarker: undefined, receivedIndex: 0 }
@@ -67,7 +83,8 @@ const openLog = (at) =>
   openRaftLog({
     fileSystem,
     directory: join(at, 'log'),
-    votePath: join(at, 'vote'),
+    // In the same directory, a sync for the vote would also cover the log.
+    votePath: join(at, 'votes/vote'),
     keepFrom: 1,
     memoryBytesMax: 0,
     segmentBytes: 8_192,
@@ -82,8 +99,47 @@ async function appendTo(at, term) {
   await log.close()
 }
 
+async function withStates(directory, work = async (_states) => {}) {
+  const initial = { configuration: CONFIGURATION, meta: INITIAL_META }
+  const states = await openStateStorage({ directory, initial, recordDigest, rowDigest, clock: systemClock, logger })
+  await work(states)
+  await states.current.close()
+}
+
+async function withTornState(at) {
+  await withStates(at)
+  const manifest = fs.readFileSync(join(at, 'state/1/CURRENT'), 'utf8').trim()
+  fs.appendFileSync(join(at, 'state/1', manifest), Buffer.concat([Buffer.of(1, 2, 3, 4, 20, 0, 1), Buffer.alloc(20)]))
+}
+
+async function install(states) {
+  const { current } = await (await memoryFixture()).open()
+  await new Writer(current).entry([['key', Buffer.from('value')]])
+  await current.drain()
+  await states.install(await transfer(current, states))
+  await states.finishInstall()
+  await current.close()
+}
+
+async function restore(dataDir) {
+  const staging = await StagingDirectory.open({ dataDir, name: 'n1', peer: '127.0.0.1:1', clock: systemClock, logger })
+  files('copied/file')(staging.groupPath)
+  const states = await staging.openStates()
+  await staging.finish(states, new Replay(states.current, systemClock))
+}
+
+/** These make a new state the current one. */
+export const SWITCHES = {
+  'the first opening': { run: withStates },
+  'opening a torn state': { prepare: withTornState, run: withStates },
+  'installing a snapshot': { prepare: withStates, run: (at) => withStates(at, install) },
+  'rewriting a state': { prepare: withStates, run: (at) => withStates(at, (states) => states.rewrite()) },
+}
+
 /** The result of `prepare` is made durable. With `isNameLeft`, the operation syncs only the content of its file. */
 export const OPERATIONS = {
+  ...SWITCHES,
+  'publishing a restore': { run: restore },
   'creating a state': { run: (at) => newState(at).then(() => storeIn(at).sync(1)) },
   'writing a batch': { prepare: newState, run: (at) => withState(at, 'existing', (engine) => write(engine, 2)) },
   'beginning a partition': {
@@ -119,9 +175,23 @@ export const OPERATIONS = {
     run: async (at) => (await openAmnesiaFlag(fileSystem, join(at, 'amnesia'))).clear(),
   },
   'creating the vote file': { run: async (at) => (await VoteFile.open(fileSystem, join(at, 'vote'))).close() },
-  'creating a log': { run: (at) => appendTo(at, 1) },
-  'continuing a log': { prepare: (at) => appendTo(at, 1), run: (at) => appendTo(at, 2) },
+  'creating a log': { prepare: files('votes/file'), run: (at) => appendTo(at, 1) },
+  'continuing a log': { prepare: (at) => (files('votes/file')(at), appendTo(at, 1)), run: (at) => appendTo(at, 2) },
   'filling a file with zeros': { isNameLeft: true, run: (at) => createZeroFilled(fileSystem, join(at, 'file'), 512) },
+  'syncing a monitored file': {
+    prepare: files('file'),
+    async run(at) {
+      const monitored = new FileMonitor(at, systemClock, logger).fileSystem
+      const handle = await monitored.open(join(at, 'file'), { mode: 'update', isDurable: false })
+      await handle.write(Buffer.from('new'), 0)
+      await handle.sync()
+      await handle.close()
+    },
+  },
+  'creating a data directory': {
+    run: async (path) =>
+      (await openDataDirectory({ path, identity: { members: [] }, ballastBytes: 0, logger })).close(),
+  },
   'creating directories': { run: (at) => makeDurableDirectories(join(at, 'new/deep'), 0o700) },
   'retiring a directory': { prepare: files('identity', 'groups/file'), run: (at) => retireContent(fileSystem, at) },
   'erasing retired data': {
@@ -168,15 +238,15 @@ export async function runOperations(root: string): Promise<void> {
 }
 
 /** LevelDB does not sync every change of its files, so databases are compared by their rows. */
-const IGNORED = /(^|\/)(CURRENT|LOCK|LOG(\.old)?|MANIFEST-\d+|\d{6}\.(log|ldb|dbtmp))$|\.old(\/|$)/
+const IGNORED = /(^|\/)(CURRENT|LOCK|LOG(\.old)?|MANIFEST-\d+|\d{6}\.(log|ldb|dbtmp))$|(\.old|^restoring)(\/|$)/
 
 async function contentOf(directory) {
   const names = namesIn(directory)
   const isFile = (name) => fs.statSync(join(directory, name)).isFile()
   const content = names
     .filter((name) => !IGNORED.test(name))
-    .map((name) => [name, isFile(name) && fs.readFileSync(join(directory, name), 'hex')])
-  for (const name of names.filter((one) => /(?<!\.old)\/CURRENT$/.test(one))) {
+    .map((name) => [name, isFile(name) && crc32(fs.readFileSync(join(directory, name)))])
+  for (const name of names.filter((one) => one.endsWith('/CURRENT') && !IGNORED.test(join(one, '..')))) {
     const database = new Level(join(directory, name, '..'), { keyEncoding: 'hex', createIfMissing: false })
     content.push([name, await database.iterator().all()])
     await database.close()
@@ -194,4 +264,17 @@ export async function checkDurable(failures: PowerFailures, steps: PowerFailures
     survived,
   )
   assert.deepEqual(await contentOf(join(survived, name)), await contentOf(actual))
+}
+
+/** Throws if a power failure at any step would have left a pointer file that names an incomplete state. */
+export function checkPointer(failures: PowerFailures, steps: PowerFailures['steps'], name: string): void {
+  const images = steps.flat().filter((image) => image.some(([path]) => path === `${name}/pointer`))
+  assert.notEqual(images.length, 0)
+  for (const image of images) {
+    const { state } = JSON.parse(String(failures.read(image, `${name}/pointer`)).split('\n')[0])
+    for (const database of [`${name}/state/${state}`, `${name}/state/${state}/records/0-0`]) {
+      const manifest = String(failures.read(image, `${database}/CURRENT`)).trim()
+      assert.ok(failures.read(image, `${database}/${manifest}`)?.length, `${database} has no manifest`)
+    }
+  }
 }

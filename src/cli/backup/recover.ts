@@ -26,7 +26,10 @@ export interface RecoverOptions {
   readonly json?: true
 }
 
-export const RESTORE_A_BACKUP = 'restore a backup; see docs/operations/backups.md#restore'
+export const restoreABackup = (store: string): string =>
+  store === MAIN_STORE
+    ? 'restore a backup; see docs/operations/backups.md#restore'
+    : 'restore a backup; see docs/operations/store-recovery.md#restore-a-store'
 
 const STORE_REMEDY = 'If it has a quorum, use "quorate store move" instead. Otherwise stop these machines first'
 
@@ -39,7 +42,7 @@ export async function recover(io: DataIo, paths: readonly string[], options: Rec
       throw new CommandFailure(
         'DAMAGED',
         EXIT.notApplied,
-        `${rejected.map(describe).join('; ')}; without a usable directory, ${RESTORE_A_BACKUP}`,
+        `${rejected.map(describe).join('; ')}; without a usable directory, ${restoreABackup(wanted)}`,
       )
     const foreign = [...all, ...rejected].find(
       ({ clusterId = best.clusterId, last }) => last && clusterId !== best.clusterId,

@@ -24,7 +24,7 @@ import {
   type RestoreTargetOptions,
 } from './archive.ts'
 import { verifyChecksums, logDestination, openBackup, reportFileError, toCommandFailure } from './backup.ts'
-import { RESTORE_A_BACKUP, withVerifyProgress } from './recover.ts'
+import { restoreABackup, withVerifyProgress } from './recover.ts'
 import { checkRestorable, restoreStore, waitForRestored, type KnownTarget } from './restore-store.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -229,14 +229,14 @@ async function fromDirectory(
 }
 
 /** Tells the user what to restore instead of an unusable directory. */
-async function withRemedy(error: unknown, path: string, { acceptDistrusted }: RestoreOptions): Promise<unknown> {
+async function withRemedy(error: unknown, path: string, options: RestoreOptions): Promise<unknown> {
   const isIncomplete = error instanceof DataDirectoryError && error.code === 'INCOMPLETE'
   if (!isIncomplete && !(error instanceof StateCorruptionError) && !(error instanceof CorruptionError)) return error
-  const hasLastResort = acceptDistrusted !== true && (await findDistrusted(`${path}/groups/0`)).length > 0
+  const hasLastResort = options.acceptDistrusted !== true && (await findDistrusted(`${path}/groups/0`)).length > 0
   return new CommandFailure(
     error.code,
     EXIT.notApplied,
-    `${withoutAdvice(error)}. Use the directory of another member, or ${RESTORE_A_BACKUP}` +
+    `${withoutAdvice(error)}. Use the directory of another member, or ${restoreABackup(targetStore(options))}` +
       (hasLastResort ? '. As a last resort, --accept-distrusted verifies and restores its distrusted state' : ''),
   )
 }

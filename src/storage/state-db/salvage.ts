@@ -1,6 +1,7 @@
-// Salvages a state whose history is damaged. It transfers a snapshot that has only the latest record of each key, so
-// the result has passed the checks of any snapshot and shares no file with the damaged state. Historical reads would
-// fail on it, so it is only for a restore, which discards the history.
+// Rebuilds a state that may be damaged. It transfers a snapshot that has only the latest record of each key, so the
+// result has passed the checks of any snapshot and shares no file with the original. Historical reads would fail on it,
+// so it is only for a restore, which discards the history.
+import { ByteWriter } from '../../lib/bytes.ts'
 import { firstIndex } from '../../lib/first-index.ts'
 import type { KvMeta } from '../../kv/types.ts'
 import type { Clock } from '../../node/ports.ts'
@@ -8,8 +9,9 @@ import { EngineLimiter } from './disk/engine-limiter.ts'
 import { scanRows, type Engine, type EngineRow, type EngineStore } from './disk/engine.ts'
 import { readStoredMeta, recoverWrites } from './disk/stored-state.ts'
 import { corruptionAt } from './format/decode-stored.ts'
-import { isRecordKey, KEYSPACE, keyspaceRange, recordKey } from './format/keys.ts'
+import { isRecordKey, KEYSPACE, keyspaceRange, META_KEY, recordKey } from './format/keys.ts'
 import { decodePointer } from './format/record-codec.ts'
+import { beginValue, sealValue } from './format/stored-value.ts'
 import { StateReceiver } from './snapshots/snapshot-receiver.ts'
 import { OpenSnapshots } from './snapshots/snapshot-sender.ts'
 import type { VerifyOptions } from './snapshots/state-check.ts'
@@ -30,6 +32,7 @@ export async function salvageState(
     await recoverWrites(damaged, limiter, where)
     const { meta } = await readStoredMeta(damaged, where)
     options.onProgress?.(0, meta)
+    await skipSweep(damaged, meta)
     const engine = await withoutHistory(damaged, limiter, where, (keys) => options.onProgress?.(keys, meta))
     const copy = async () => ({ engine, where, dispose: async () => {} })
     const run = <T>(call: () => Promise<T>): Promise<T> => limiter.run(call)
@@ -46,6 +49,14 @@ export async function salvageState(
   } finally {
     await damaged.close()
   }
+}
+
+/** An unfinished sweep would read the history, and has nothing left to remove. */
+async function skipSweep(engine: Engine, { retained }: KvMeta): Promise<void> {
+  if (retained.forgottenBelow === 0) return
+  const batch = engine.batch()
+  batch.put(META_KEY.swept, sealValue(beginValue(new ByteWriter()).varint(retained.forgottenBelow), META_KEY.swept))
+  await batch.write()
 }
 
 /** Returns an engine whose scans skip replaced records. They are not even read, which could crash LevelDB. */

@@ -5,9 +5,8 @@ import { EngineLimiter } from './disk/engine-limiter.ts'
 import { scanRows, type EngineStore } from './disk/engine.ts'
 import { readTrustedMeta, recoverWrites } from './disk/stored-state.ts'
 import { StateCorruptionError } from './format/errors.ts'
-import { KEYSPACE, keyspaceRange, recordsAfter } from './format/keys.ts'
+import { recordsAfter } from './format/keys.ts'
 import { decodeRecord } from './format/record-codec.ts'
-import { openValue } from './format/stored-value.ts'
 import { checkState, type VerifyOptions } from './snapshots/state-check.ts'
 
 const ROWS_PER_CALL = 256
@@ -28,9 +27,6 @@ export async function verifyStored(
     await checkState({ ...options, engine, limiter, where }, meta)
     for await (const rows of scanRows(engine, limiter, recordsAfter(0), ROWS_PER_CALL))
       for (const [key, stored] of rows) decodeRecord(key, stored)
-    // These include the purge lists, without which history cannot be removed.
-    for await (const rows of scanRows(engine, limiter, keyspaceRange(KEYSPACE.node), ROWS_PER_CALL))
-      for (const [key, stored] of rows) openValue(key, stored)
     return meta
   } catch (error) {
     throw error instanceof DecodeError ? new StateCorruptionError(where, error.message, error) : error

@@ -2,10 +2,11 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
-import { recordKey } from '../../../src/storage/state-db/format/keys.ts'
+import { META_KEY, recordKey } from '../../../src/storage/state-db/format/keys.ts'
+import { openValue } from '../../../src/storage/state-db/format/stored-value.ts'
 import { salvageState } from '../../../src/storage/state-db/salvage.ts'
 import { verifyStored } from '../../../src/storage/state-db/verify.ts'
-import { withDatabase } from '../../support/state-files.ts'
+import { changeMeta, withDatabase } from '../../support/state-files.ts'
 import { levelFixture, realClock, recordDigest, rowDigest, Writer } from './support.ts'
 
 const KEYS = 100
@@ -49,4 +50,13 @@ it('a state with damaged history passes once it is salvaged', async () => {
   await expect(verifyStored(store, 1, 'here', options)).rejects.toMatchObject({ code: 'STATE_CORRUPTION' })
   await salvageState(store, 1, options)
   expect(await verifyStored(store, 2, 'here', options)).toMatchObject({ liveKeys: KEYS, digest: latest.digest })
+})
+
+it('a salvaged state has no unfinished sweep, which would need its history', async () => {
+  const retained = { ...latest.retained, weighedFrom: 1, forgottenBelow: 2 }
+  await changeMeta(store.describe(1), () => ({ clusterVersion: 8, retained }))
+  await salvageState(store, 1, options)
+  await withDatabase(store.describe(2), async (db) =>
+    expect(openValue(META_KEY.swept, await db.get(META_KEY.swept)).varint()).toBe(2),
+  )
 })
