@@ -186,8 +186,8 @@ export async function openCopiedLog(
 }
 
 /**
- * Returns the entries that continue the state, or undefined if the log has lost its end. Throws if there is a gap between
- * the state and the log.
+ * Returns the entries that continue the state, or undefined if the log has lost its end. Throws if there is a gap
+ * between the state and the log.
  */
 function entriesAfter(log: RaftStorage, states: StateStorage, path: string): readonly LogEntry[] | undefined {
   const applied = states.current.meta

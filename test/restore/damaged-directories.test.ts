@@ -93,16 +93,25 @@ const damagePurgeList = () =>
     await db.put(key, Buffer.alloc(20, 1))
   })
 
-/** Point reads then miss keys that scans find. */
-function zeroFilters() {
+/** Zeroes one byte of the Bloom filters, so that point reads miss some pointer, but none of the metadata. */
+async function hideKeyFromPointReads() {
   const name = 'BuiltinBloomFilter2'
-  for (const table of filesIn(state).filter((path) => /state.1.\d+\.ldb$/.test(path)))
-    edit(table, (bytes) => {
-      const handle = new ByteReader(bytes.subarray(bytes.lastIndexOf(name) + name.length))
-      const [offset, size] = [handle.varint(), handle.varint()]
-      // The first filter ends with its number of probes, and the block with offsets.
-      bytes.fill(0, offset, offset + Math.floor(size / 2))
+  for (let nth = 0, hidden = []; hidden.length === 0 || !hidden.every((key) => key.startsWith('k')); nth++) {
+    remove(state)
+    copy(join(intact, 'groups/0/state/1'), state)
+    for (const table of filesIn(state).filter((path) => /state.1.\d+\.ldb$/.test(path)))
+      edit(table, (bytes) => {
+        const offset = new ByteReader(bytes.subarray(bytes.lastIndexOf(name) + name.length)).varint()
+        bytes[offset + nth] = 0
+      })
+    remove(restored)
+    copy(state, restored)
+    await withDatabase(restored, async (db) => {
+      const rows = await db.iterator().all()
+      const found = await db.getMany(rows.map(([key]) => key))
+      hidden = rows.filter(([, value], at) => found[at]?.equals(value) !== true).map(([key]) => String(key))
     })
+  }
 }
 
 const restore = (options) =>
@@ -113,7 +122,7 @@ it.each([
   ['a zeroed page of current values', () => damageValue(7, 3, zeroPage)],
   ['a wrong key count', () => changeMeta(state, () => ({ liveKeys: 1 }))],
 ])('a directory with %s is rejected and left unchanged', async (_, damage) => {
-  await damage()
+  await Promise.resolve(damage())
   const before = contentOf(state)
   const message = expect.stringMatching(/n1's copy\/groups\/0\/state\/1 is damaged: .*backups\.md#restore\n$/)
   expect(await restore()).toMatchObject({ exitCode: 1, stderr: message })
@@ -126,10 +135,10 @@ it.each([
   ['a flipped bit in a previous value', () => damageValue(7, 2)],
   ['a zeroed page of old values', () => damageValue(7, 1, zeroPage)],
   ['a damaged purge list', damagePurgeList],
-  ['damaged Bloom filters', zeroFilters],
+  ['a damaged Bloom filter', hideKeyFromPointReads],
   ['no log', () => remove(join(source, 'groups/0/log'))],
 ])('the latest directory is chosen despite %s', async (_, damage) => {
-  await damage()
+  await Promise.resolve(damage())
   const { output, data } = await recoverFrom(outdated, source)
   expect(data).toEqual(LATEST)
   expect(output).not.toContain('cannot be used')
@@ -224,6 +233,8 @@ it.each([
   expect(stderr.match(/Set TMPDIR/g)).toHaveLength(1)
 })
 
+const usedBytes = (path) => fs.readFileSync(path).findLastIndex((byte) => byte !== 0) + 1
+
 const DAMAGES = {
   flip: (path, at, prng) => edit(path, (bytes) => (bytes[at] ^= 1 << prng.below(8))),
   zero: (path, at) => edit(path, (bytes) => bytes.fill(0, at, Math.min(at + 512, bytes.length))),
@@ -234,12 +245,11 @@ const DAMAGES = {
 it.each(seedsOr(6))('random damage yields all data or none (SEED=%i)', async (seed) => {
   const prng = new Prng(`damaged directories ${seed}`)
   // Most of a log segment is unused, and so are LevelDB's reports.
-  const usedBytes = (path) => fs.readFileSync(path).findLastIndex((byte) => byte !== 0) + 1
   const files = filesIn(join(source, 'groups')).filter((path) => !/LOG(\.old)?$/.test(path) && usedBytes(path) > 0)
   const path = prng.pick(prng.chance(1, 2) ? files : files.filter((one) => one.endsWith('.ldb')))
   const kind = prng.pick(['flip', ...Object.keys(DAMAGES)])
   DAMAGES[kind](path, prng.below(usedBytes(path)), prng)
   const { output, data } = await recoverFrom(source)
-  if (data === undefined) expect((await restore()).exitCode, `${kind} ${path}: ${output}`).toBe(1)
-  else expect(data, `${kind} ${path}`).toEqual(LATEST)
+  if (data === undefined) expect((await restore()).exitCode, `${kind} ${String(path)}: ${output}`).toBe(1)
+  else expect(data, `${kind} ${String(path)}`).toEqual(LATEST)
 })

@@ -184,7 +184,9 @@ it('a verdict outlasts the pointer file, and covers copies of the state', async 
 it('recover does not offer an unlabelled state that may be from an earlier occurrence', async () => {
   await setAside(VERDICTS[1])
   remove(join(kept, 'reason'))
-  await changePointer(source, { distrusted: { kind: 'file-fault', reason: FAULT, state: 9, atMs: Date.now(), earlier: { atMs: 1 } } })
+  await changePointer(source, {
+    distrusted: { kind: 'file-fault', reason: FAULT, state: 9, atMs: Date.now(), earlier: { atMs: 1 } },
+  })
   await expectNoOffer('the reason is unknown')
 })
 

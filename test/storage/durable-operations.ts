@@ -180,7 +180,7 @@ export const OPERATIONS = {
   'filling a file with zeros': { isNameLeft: true, run: (at) => createZeroFilled(fileSystem, join(at, 'file'), 512) },
   'syncing a monitored file': {
     prepare: files('file'),
-    async run(at) {
+    run: async (at) => {
       const monitored = new FileMonitor(at, systemClock, logger).fileSystem
       const handle = await monitored.open(join(at, 'file'), { mode: 'update', isDurable: false })
       await handle.write(Buffer.from('new'), 0)
@@ -210,7 +210,7 @@ export const OPERATIONS = {
   },
   'writing the result of a reduce task': {
     isNameLeft: true,
-    async run(at) {
+    run: async (at) => {
       const writer = new LineWriter(join(at, 'part'))
       await writer.addAll('key', 1)
       writer.finish()

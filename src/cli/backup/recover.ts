@@ -60,7 +60,12 @@ export async function recover(io: DataIo, paths: readonly string[], options: Rec
     const command = restoreCommand(best, store)
     const latest = mostUpToDate([best, ...all])!
     const newer = latest === best ? undefined : { path: latest.path, command: restoreCommand(latest, store) }
-    const damaged = rejected.map((one) => ({ ...one, hasLaterEntries: isLater(one.last ?? best.last, best.last) }))
+    const damaged = rejected.map(({ path, reason, last }) => ({
+      path,
+      reason,
+      last,
+      hasLaterEntries: isLater(last ?? best.last, best.last),
+    }))
     const ahead = damaged.filter(({ hasLaterEntries }) => hasLaterEntries)
     const advice =
       recoveryAdvice(best, command, ahead.length > 0 ? 'usable state' : latest === best ? 'entry' : 'trusted state') +
@@ -117,7 +122,8 @@ export async function withVerifyProgress<T>(
   }
 }
 
-const describe = ({ path, reason }: RejectedSurvivor): string => printable(`${path} cannot be used: ${reason}`)
+const describe = ({ path, reason }: Pick<RejectedSurvivor, 'path' | 'reason'>): string =>
+  printable(`${path} cannot be used: ${reason}`)
 
 const rowOf = ({
   path,
@@ -164,7 +170,7 @@ const newerAdvice = ({ name, distrusted }: SurvivorState, command: string): stri
   `\n${name} has later entries, which that command would lose. Its state passes verification, but was distrusted: ${printable(distrusted!)}\n` +
   `To restore it instead:\n\n  ${printable(command)}\n`
 
-const aheadAdvice = (ahead: readonly RejectedSurvivor[]): string =>
+const aheadAdvice = (ahead: readonly Pick<RejectedSurvivor, 'path' | 'last'>[]): string =>
   ahead
     .map(
       ({ path, last }) =>

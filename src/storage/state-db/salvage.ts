@@ -14,7 +14,7 @@ import { decodePointer } from './format/record-codec.ts'
 import { beginValue, sealValue } from './format/stored-value.ts'
 import { StateReceiver } from './snapshots/snapshot-receiver.ts'
 import { OpenSnapshots } from './snapshots/snapshot-sender.ts'
-import type { VerifyOptions } from './snapshots/state-check.ts'
+import type { StateCheckOptions } from './snapshots/state-check.ts'
 
 const POINTERS_PER_CALL = 256
 /** Few, because each may hold a value of the maximum size. */
@@ -24,7 +24,7 @@ const RECORDS_PER_CALL = 32
 export async function salvageState(
   store: EngineStore,
   from: number,
-  options: VerifyOptions & { readonly clock: Clock },
+  options: StateCheckOptions & { readonly clock: Clock },
 ): Promise<KvMeta> {
   const [where, number, limiter] = [store.describe(from), from + 1, new EngineLimiter()]
   const damaged = await store.open(from, 'existing')

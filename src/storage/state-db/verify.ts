@@ -7,7 +7,7 @@ import { readTrustedMeta, recoverWrites } from './disk/stored-state.ts'
 import { StateCorruptionError } from './format/errors.ts'
 import { recordsAfter } from './format/keys.ts'
 import { decodeRecord } from './format/record-codec.ts'
-import { checkState, type VerifyOptions } from './snapshots/state-check.ts'
+import { checkState, type StateCheckOptions } from './snapshots/state-check.ts'
 
 const ROWS_PER_CALL = 256
 
@@ -16,7 +16,7 @@ export async function verifyStored(
   store: EngineStore,
   number: number,
   where: string,
-  options: VerifyOptions,
+  options: StateCheckOptions,
 ): Promise<KvMeta> {
   const engine = await store.open(number, 'existing')
   const limiter = new EngineLimiter()

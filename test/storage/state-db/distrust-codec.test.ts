@@ -1,5 +1,5 @@
 // A distrust keeps its kind on disk whatever its wording, and the files stay as release 0.8.0 reads them.
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { decodeDistrust, encodeDistrust } from '../../../src/storage/state-db/disk/distrust-codec.ts'
 import { classifyPointer } from '../../../src/storage/state-db/disk/pointer-file.ts'

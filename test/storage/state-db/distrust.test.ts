@@ -133,7 +133,9 @@ describe('a distrusted state', () => {
   it('stops the member on a second occurrence within a day, but not after that', async () => {
     await (await reopen()).distrust({ kind: 'verdict', reason: 'first' })
     await close()
-    await expect((await reopen()).distrust({ kind: 'verdict', reason: 'second' })).rejects.toMatchObject({ code: 'DISTRUSTED' })
+    await expect((await reopen()).distrust({ kind: 'verdict', reason: 'second' })).rejects.toMatchObject({
+      code: 'DISTRUSTED',
+    })
     await close()
     await expect(reopen()).rejects.toThrow(/twice within 24 hours.*second.*quorate member replace NAME/)
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 86_400_000 })

@@ -11,6 +11,7 @@ import { levelFixture, realClock, recordDigest, rowDigest, Writer } from './supp
 
 const KEYS = 100
 const options = { recordDigest, rowDigest, clock: realClock }
+const writes = (value) => Array.from({ length: KEYS }, (_, nth) => [`k${nth}`, Buffer.from(value)])
 let fixture, store, old, latest
 
 beforeEach(async () => {
@@ -18,7 +19,6 @@ beforeEach(async () => {
   store = new LevelDbStore(`${fixture.directory}/state`, nodeFileSystem, LEVELDB_DEFAULTS)
   const { current } = await fixture.open()
   const writer = new Writer(current)
-  const writes = (value) => Array.from({ length: KEYS }, (_, nth) => [`k${nth}`, Buffer.from(value)])
   old = await writer.txn([...writes('old'), ['gone', Buffer.from('old')]])
   latest = await writer.txn([['gone', undefined], ...writes('new').reverse()])
   await current.close()

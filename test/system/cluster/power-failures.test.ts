@@ -1,4 +1,4 @@
-// Cuts the power after each disk operation of a real node that repairs, replaces or rewrites its state, and of a backup.
+// Cuts the power after each disk operation of a node that repairs, replaces or rewrites its state, and of a backup.
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
@@ -54,14 +54,15 @@ async function clusterWithData(nodes) {
   return cluster
 }
 
+// The checks read none of these files. Without them, many images are equal.
+const needed = (image) => image.filter(([path]) => !UNUSED.test(path))
+
 /** Records n1 until `work` is done. Returns all images, and those from then on. */
 async function record(node, work) {
   failures.begin()
   await work(node.start([], failures.env))
   const doneAt = failures.steps.length - 1
   await node.stop()
-  // The checks read none of these files. Without them, many images are equal.
-  const needed = (image) => image.filter(([path]) => !UNUSED.test(path))
   const imagesFrom = (step) => distinct(failures.steps.slice(step).flat().map(needed))
   return { all: imagesFrom(0), done: imagesFrom(doneAt) }
 }
@@ -109,14 +110,15 @@ async function open(directory, mayRepair = false) {
 
 const KEYS = Object.keys(DATA).length
 
+const readByRecover = (image) => {
+  const { state, isWaiting } = JSON.parse(String(failures.read(image, 'n1/groups/0/pointer')).split('\n')[0])
+  const pattern = new RegExp(`groups/0/(pointer|log/|state-distrusted/|state/${isWaiting ? '' : `${state}/`})`)
+  return JSON.stringify(image.filter(([path]) => pattern.test(path)))
+}
+
 /** Keeps one of the images that have the same files wherever `recover` reads. */
 function distinctForRecover(images) {
-  const read = (image) => {
-    const { state, isWaiting } = JSON.parse(String(failures.read(image, 'n1/groups/0/pointer')).split('\n')[0])
-    const pattern = new RegExp(`groups/0/(pointer|log/|state-distrusted/|state/${isWaiting ? '' : `${state}/`})`)
-    return JSON.stringify(image.filter(([path]) => pattern.test(path)))
-  }
-  return [...new Map(images.map((image) => [read(image), image])).values()]
+  return [...new Map(images.map((image) => [readByRecover(image), image])).values()]
 }
 
 /** A recovery takes much longer than an opening, so only QUORATE_FULL=1 tries it at every step. */
@@ -176,6 +178,11 @@ it('the installation of a snapshot after a verdict', TIMEOUT, async () => {
   await expectRecovery(all, { mayBeRejected: true })
 })
 
+const withSecret = (image) => image.filter(([path]) => failures.read(image, path)?.includes(SECRET))
+
+// The node does not repeat an erasure that its pointer file records.
+const isErased = (image) => failures.read(image, 'n1/groups/0/pointer').includes('erasedIndex')
+
 it('a purge', TIMEOUT, async () => {
   const cluster = await clusterWithData(1)
   for (const copy of [join(group, 'state-distrusted'), join(dataDir, 'retired-1')])
@@ -185,10 +192,7 @@ it('a purge', TIMEOUT, async () => {
     const { exitCode, stdout } = await run(['purge', 'a', '--endpoints', node.url, '--timeout', '60s'])
     expect([exitCode ?? 0, String(stdout)]).toEqual([0, expect.stringContaining('no purged value is left')])
   })
-  const withSecret = (image) => image.filter(([path]) => failures.read(image, path)?.includes(SECRET))
   expect(withSecret(all[0])).not.toEqual([])
-  // The node does not repeat an erasure that its pointer file records.
-  const isErased = (image) => failures.read(image, 'n1/groups/0/pointer').includes('erasedIndex')
   expect(done.every(isErased)).toBe(true)
   expect(all.filter(isErased).flatMap(withSecret)).toEqual([])
   await forEachImage(all, async (directory) => expect(await open(directory)).toBe(KEYS))

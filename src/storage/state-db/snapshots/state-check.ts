@@ -27,11 +27,11 @@ export interface DigestShares {
 /** Receives the number of keys that have been verified so far, and the metadata of their state. */
 export type VerifyProgress = (keys: number, meta: KvMeta) => void
 
-export interface VerifyOptions extends DigestShares {
+export interface StateCheckOptions extends DigestShares {
   readonly onProgress?: VerifyProgress | undefined
 }
 
-export interface CheckedState extends VerifyOptions {
+export interface CheckedState extends StateCheckOptions {
   readonly engine: Engine
   /** Runs each engine call. */
   readonly limiter: EngineCallRunner
