@@ -1,23 +1,21 @@
 // Finds the state that a member has distrusted and not replaced, and verifies a copy of it. If all members distrusted
 // their states together, these are the only data left.
 import { existsSync, promises as fs, statSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
-import { recordHash, rowHash } from '../kv/digest.ts'
-import type { KvMeta } from '../kv/types.ts'
-import type { RaftStorage } from '../node/ports.ts'
+import type { Distrust, RaftStorage } from '../node/ports.ts'
 import type { EntryId } from '../raft/index.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
-import { readSmallFile } from '../storage/small-file.ts'
-import { isFileFault, SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
-import { PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
+import { readLabel } from '../storage/state-db/disk/distrust-codec.ts'
+import { SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
+import { classifyPointer, PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
 import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
-import { verifyState } from '../storage/state-db/verify.ts'
+import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
 import { hasEntry } from '../storage/wal/open-raft-log.ts'
+import { copyVerified, manifestsWithoutCurrent, type VerifiedCopy } from './verified-copy.ts'
 
 interface DistrustedState {
   readonly path: string
-  readonly reason: string
+  readonly distrust: Distrust
 }
 
 /** A corrupt pointer file says no more than a missing one. */
@@ -27,75 +25,70 @@ export const readIntactPointer = (group: string): Promise<StatePointer | undefin
     throw error
   })
 
+const fileFault = (reason: string): Distrust => ({ kind: 'file-fault', reason })
+
+/** Without a known reason, a verdict cannot be ruled out. */
+const UNKNOWN: Distrust = { kind: 'verdict', reason: 'the reason is unknown' }
+
 /** Includes states that the node could not open, and would distrust if it had a peer. */
 export async function findDistrusted(group: string): Promise<DistrustedState[]> {
-  const { state, isWaiting, distrusted } = (await readIntactPointer(group)) ?? {}
+  const pointer = await readIntactPointer(group)
   const names = existsSync(`${group}/state`) ? await fs.readdir(`${group}/state`) : []
-  const all = (reason: string): DistrustedState[] => names.map((name) => ({ path: `${group}/state/${name}`, reason }))
-  if (state === undefined) return withOwnReasons(all(`${group}/pointer is missing, but a state exists`))
-  if (isWaiting === true && distrusted !== undefined) {
-    // Releases up to 0.7.0 store no reason in that directory, which may be left from an earlier occurrence.
-    const reason = distrusted.earlierAtMs === undefined ? distrusted.reason : 'the reason is unknown'
-    return withOwnReasons([{ path: `${group}/${SET_ASIDE.directory}`, reason }, ...all(distrusted.reason)])
+  const all = (distrust: Distrust): DistrustedState[] =>
+    names.map((name) => ({ path: `${group}/state/${name}`, distrust }))
+  if (pointer === undefined) return withLabels(all(fileFault(`${group}/pointer is missing, but a state exists`)))
+  const status = classifyPointer(pointer)
+  const path = `${group}/state/${pointer.state}`
+  if (status.kind === 'trusted' || status.distrust === undefined) {
+    const isDamaged = existsSync(path) && (await manifestsWithoutCurrent(path)).length > 0
+    return isDamaged ? [{ path, distrust: fileFault(`the state in ${path} is damaged: CURRENT is missing`) }] : []
   }
-  const path = `${group}/state/${state}`
-  if (distrusted?.state === state) return withOwnReasons([{ path, reason: distrusted.reason }])
-  const isDamaged = existsSync(path) && (await manifestsWithoutCurrent(path)).length > 0
-  return isDamaged ? [{ path, reason: `the state in ${path} is damaged: CURRENT is missing` }] : []
+  const { distrust } = status
+  if (status.kind === 'distrusted' && !status.wasWaiting) return withLabels([{ path, distrust }])
+  // Releases up to 0.7.0 store no reason in that directory, which may be left from an earlier occurrence.
+  const aside = { path: `${group}/${SET_ASIDE.directory}`, distrust: distrust.earlier === 'none' ? distrust : UNKNOWN }
+  return withLabels([aside, ...all(distrust)])
 }
 
-/** Prefers the reason that a state stores. One without a reason may be a copy of another, so it shares any verdict. */
-async function withOwnReasons(candidates: readonly DistrustedState[]): Promise<DistrustedState[]> {
+/** Prefers the label that a state stores. One without a label may be a copy of another, so it shares any verdict. */
+async function withLabels(candidates: readonly DistrustedState[]): Promise<DistrustedState[]> {
   const states = candidates.filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isDirectory())
-  const files = states.map(({ path }) => readSmallFile(nodeFileSystem, `${path}/${SET_ASIDE.reasonFile}`))
-  const own = (await Promise.all(files)).map((file) => (file as { reason: string } | undefined)?.reason)
-  const verdict = own.find((reason) => reason !== undefined && !isFileFault(reason))
-  return states.map(({ path, reason }, nth) => ({ path, reason: own[nth] ?? verdict ?? reason }))
+  const labels = await Promise.all(states.map(({ path }) => readLabel(nodeFileSystem, path)))
+  const verdict = labels.find((label) => label?.kind === 'verdict')
+  return states.map(({ path, distrust }, nth) => ({ path, distrust: labels[nth] ?? verdict ?? distrust }))
 }
 
-interface VerifiedState {
-  readonly meta: KvMeta
-  readonly reason: string
+export interface DistrustedCopy extends VerifiedCopy {
+  readonly distrust: Distrust
 }
 
 /**
  * Copies the latest distrusted state of the group `from` into the group `to`, as its current state. Returns undefined
  * if there is none, and rejects if none passes verification.
  */
-export async function copyDistrusted(from: string, to: string): Promise<VerifiedState | undefined> {
+export async function copyDistrusted(
+  from: string,
+  to: string,
+  onProgress: VerifyProgress | undefined,
+): Promise<DistrustedCopy | undefined> {
   const [trial, everything] = [`${to}/trial`, { recursive: true, force: true }]
-  let best: VerifiedState | undefined
+  let best: DistrustedCopy | undefined
   let failure: unknown
-  for (const { path, reason } of await findDistrusted(from)) {
-    const meta = await verifyCopy(path, trial).catch((error: unknown) => void (failure ??= error))
+  for (const { path, distrust } of await findDistrusted(from)) {
+    const copy = await copyVerified(path, trial, { scope: 'everything', onProgress }).catch(
+      (error: unknown) => void (failure ??= error),
+    )
     // This also skips the empty state with which a member waits.
-    if (meta !== undefined && meta.index > (best?.meta.index ?? 0)) {
-      best = { meta, reason }
+    if (copy !== undefined && copy.meta.index > (best?.meta.index ?? 0)) {
+      best = { ...copy, distrust }
       await fs.rm(`${to}/state`, everything)
-      await fs.rename(`${trial}/state`, `${to}/state`)
-      await new PointerFile(nodeFileSystem, to).write({ state: 1, pendingMarker: undefined, receivedIndex: 0 })
+      await fs.rename(trial, `${to}/state`)
+      await new PointerFile(nodeFileSystem, to).write({ state: copy.state, pendingMarker: undefined, receivedIndex: 0 })
     }
     await fs.rm(trial, everything)
   }
   if (best === undefined && failure !== undefined) throw failure
   return best
-}
-
-async function verifyCopy(path: string, group: string): Promise<KvMeta> {
-  const copy = `${group}/state/1`
-  await fs.cp(path, copy, { recursive: true, mode: fs.constants.COPYFILE_FICLONE })
-  await fs.rm(`${copy}/${SET_ASIDE.reasonFile}`, { force: true })
-  for (const manifest of await manifestsWithoutCurrent(copy))
-    await fs.writeFile(join(dirname(manifest), 'CURRENT'), `${basename(manifest)}\n`)
-  return verifyState(group, path, { recordDigest: recordHash, rowDigest: rowHash })
-}
-
-/** LevelDB's file CURRENT holds only the name of the manifest. Partitions with a suffix are not in use. */
-async function manifestsWithoutCurrent(state: string): Promise<string[]> {
-  const names = (await fs.readdir(state, { recursive: true })).filter((name) => /^[^.]*MANIFEST-\d+$/.test(name))
-  return names
-    .map((name) => join(state, name))
-    .filter((path) => (statSync(join(dirname(path), 'CURRENT'), { throwIfNoEntry: false })?.size ?? 0) === 0)
 }
 
 /** A state that has lost its last batches passes every other check. Only the log can place it and complete it. */
