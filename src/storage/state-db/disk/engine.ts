@@ -5,6 +5,7 @@
 // - `StateEngine` combines the main database of a state with its record databases (partitioned-engine.ts).
 // - `EngineStore` holds numbered states.
 import type { Revision } from '../../../kv/types.ts'
+import type { Distrust } from '../../../node/ports.ts'
 import type { EngineCallRunner } from './engine-limiter.ts'
 
 /** An atomic group of writes. `put` and `delete` copy the bytes. */
@@ -156,7 +157,7 @@ export interface EngineStore {
   /** Syncs the directories of a complete, closed state. */
   sync(number: number): Promise<void>
   /** Stores in a state why it is distrusted. A file fault never replaces an earlier reason. */
-  label?(number: number, reason: string): Promise<void>
+  label?(number: number, distrust: Distrust): Promise<void>
   /** Moves a distrusted state out of the list. Does nothing if another one is already set aside. */
   setAside(number: number): Promise<void>
   /** Removes the state kept by `setAside`, if any. */

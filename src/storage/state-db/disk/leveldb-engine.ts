@@ -7,7 +7,9 @@ import { FileSystemError } from '../../errors.ts'
 import { directoryOf, type FileSystem } from '../../file-system.ts'
 import { explainLockFailure } from '../../leveldb-lock-error.ts'
 import { replaceSmallFile } from '../../small-file.ts'
-import { isFileFault, SET_ASIDE } from './distrust.ts'
+import type { Distrust } from '../../../node/ports.ts'
+import { writeLabel } from './distrust-codec.ts'
+import { SET_ASIDE } from './distrust.ts'
 import {
   bytesOfRows,
   ROWS_BYTES,
@@ -411,10 +413,8 @@ export class LevelDbStore implements EngineStore {
       await this.#fileSystem.syncDirectory(directory)
   }
 
-  async label(number: number, reason: string): Promise<void> {
-    const path = `${this.describe(number)}/${SET_ASIDE.reasonFile}`
-    if (isFileFault(reason) && (await this.#fileSystem.stat(path)) !== undefined) return
-    await replaceSmallFile(this.#fileSystem, path, { reason })
+  label(number: number, distrust: Distrust): Promise<void> {
+    return writeLabel(this.#fileSystem, this.describe(number), distrust)
   }
 
   async setAside(number: number): Promise<void> {
