@@ -32,6 +32,8 @@ async function paused(client, name, rest = (_lock): unknown => undefined) {
 const leading = (client, work, options = {}) =>
   new Promise((resolve) => client.election('e').lead('', (one) => (resolve(one), work(one)), options))
 
+const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve))
+
 async function repeat(task) {
   for (;;) await task()
 }
@@ -178,7 +180,6 @@ describe.for([{}, { graceMs: 1_000 }])('a leader with %j', (options) => {
   test.for(['main', 'orders'])('whose function returns on its signal waits for withLock in %s', async (store) => {
     const { cluster, client, other } = await start()
     await cluster.createStore('orders')
-    const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve))
     const fence = await leading(client, untilAborted, options)
     const worker = store === 'main' ? client : await client.store(store)
     const job = await paused(worker, 'job', () => client.put('k', 'x', { fence }))

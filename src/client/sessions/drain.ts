@@ -75,7 +75,7 @@ export class Drain {
 
   /** Resolves when none of the clients that shut down together has a call of `withLock` left. */
   async whenUnlocked(): Promise<void> {
-    const calls = this.#family().flatMap((drain) => [...drain.#locked])
+    const calls = this.#family().flatMap((drain) => Array.from(drain.#locked))
     if (calls.length > 0) await Promise.allSettled(calls).then(() => this.whenUnlocked())
   }
 

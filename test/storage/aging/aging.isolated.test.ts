@@ -101,7 +101,7 @@ async function checkpoint(aging, directory, services) {
 it.each(WORKLOADS)(
   `a store levels off with the workload: %s (SEED=${SEED})`,
   async (name, operations, weights) => {
-    const prng = new Prng(casesOf(`aging/${String(name)}`))
+    const prng = new Prng(casesOf(`aging/${name as string}`))
     const fixture = await levelFixture()
     const aging = new AgingStore(fixture)
     await aging.open()
