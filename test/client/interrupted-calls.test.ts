@@ -24,7 +24,8 @@ test.each([
 ])('during an outage, the revocation of a lease of %i s is retried for %i s', async (ttl, retried) => {
   const [clock, endpoint] = [new VirtualClock(), 'http://n1:7700']
   const transport = new FakeTransport({ [endpoint]: problemResponse('TIMEOUT', 504, { outcome: 'unknown' }) })
-  await using client = new Client({ endpoints: [endpoint], timeoutMs: 1_000 }, { transport, clock })
+  // A client with sessions would not get as far as the grant.
+  await using client = new Client({ endpoints: [endpoint], timeoutMs: 1_000, sessions: false }, { transport, clock })
   const requestsIn = async (seconds) => {
     const before = transport.requests.length
     for (let second = 0; second < seconds; second++) {

@@ -115,7 +115,7 @@ test('the CLI from a git URL does the same', async () => {
     'tsconfig.json',
     'tsconfig.build.json',
   ]
-  for (const path of [...manifests, 'src', 'scripts'])
+  for (const path of [...manifests, 'src', 'scripts', 'docs'])
     await cp(join(ROOT, path), join(repository, path), { recursive: true })
   // Inside a git hook, GIT_ variables would direct these commands at the checkout.
   const options = { cwd: repository, env: { PATH: process.env['PATH'] } }

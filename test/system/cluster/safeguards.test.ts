@@ -159,7 +159,8 @@ const SCENARIOS = {
   async 'Repeated corruption'(cluster) {
     await restart(cluster, async (node) => {
       await compactLog(node.dataDir)
-      await changePointer(node.dataDir, { distrusted: { state: 0, reason: 'an earlier fault', atMs: Date.now() } })
+      const distrusted = { kind: 'verdict', reason: 'an earlier fault', state: 0, atMs: Date.now(), earlier: 'none' }
+      await changePointer(node.dataDir, { distrusted })
       remove(pathOf(node, `${STATE}/CURRENT`))
     })
     await allExit(cluster, 7, /twice within 24 hours/)
