@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import type { ClusterStatus } from '../../../src/api/json/status.ts'
 import { unreachable } from '../../../src/lib/assert.ts'
+import { WAIT_MS } from '../../../test/support/deadline.ts'
 import { RealCluster, until } from '../../../test/support/real-cluster.ts'
 import type {
   OperationResult,
@@ -25,8 +26,6 @@ import type {
 import { GrpcWire, JsonWire, type Wire } from './wires.ts'
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64')
-const SILENCE_MS = 150
-
 const text = (encoded: string | undefined): string => Buffer.from(encoded ?? '', 'base64').toString()
 
 /** Fields of etcd's JSON. Numbers are strings, and zero values are omitted. */
@@ -94,7 +93,7 @@ export async function startEtcd(clientPort: number, peerPort: number, way: Drive
     await once(child, 'exit')
     await rm(directory, { recursive: true, force: true })
   }
-  const store = new Etcd({ url, stop, way, hasGauge: true })
+  const store = new Etcd({ url, stop, way })
   for (let attempt = 0; ; attempt++) {
     try {
       await store.perform({
@@ -120,7 +119,7 @@ export async function startQuorateAsEtcd(way: DriveMode): Promise<Store> {
     const { text: status } = await cluster.nodes[0]!.http('GET', '/v1/cluster')
     return (JSON.parse(status) as ClusterStatus).clusterVersion === CLUSTER_VERSION_MAX
   })
-  return new Etcd({ url: cluster.nodes[0]!.url, stop: () => cluster.close(), way, hasGauge: false })
+  return new Etcd({ url: cluster.nodes[0]!.url, stop: () => cluster.close(), way })
 }
 
 /** The protocol to use. With `half`, etcd is accessed through its JSON gateway and Quorate through its native API. */
@@ -130,8 +129,6 @@ interface Served {
   readonly url: string
   readonly way: DriveMode
   readonly stop: () => Promise<void>
-  /** Whether the store exports the slow watcher gauge. */
-  readonly hasGauge: boolean
 }
 
 class Etcd implements Store {
@@ -192,49 +189,25 @@ class Etcd implements Store {
     return { revision: this.#revision, keys: (response.keys ?? []).map(text).sort() }
   }
 
-  /**
-   * Collects the events from a revision up to the current one. etcd's slow watcher gauge shows when all events have
-   * been sent. The watch then waits for a short idle period to receive events that are still in flight.
-   */
+  /** Collects the events up to the latest revision, which has changed a key in the range. */
   async #watch(operation: Extract<Operation, { op: 'watch' }>): Promise<OperationResult> {
     const { range: watched, revision, prev } = operation
     const abort = new AbortController()
     const create = { ...rangeOf(watched), start_revision: String(revision), prev_kv: prev }
     const events: Event[] = []
     let isCompacted = false
-    let silence: NodeJS.Timeout | undefined
-    const listenForSilence = async (): Promise<void> => {
-      await this.#allSent(abort.signal)
-      silence = setTimeout(() => abort.abort(), SILENCE_MS)
-    }
     const onMessage = (message: WatchResponse): void => {
-      if (Number(message.compact_revision ?? 0) > 0) {
-        isCompacted = true
-        abort.abort()
-      }
+      isCompacted ||= Number(message.compact_revision ?? 0) > 0
       events.push(...(message.events ?? []).map(eventOf))
-      silence?.refresh()
+      if (isCompacted || events.at(-1)?.entry.modRevision === this.#revision) abort.abort()
     }
-    const listening = listenForSilence()
+    const deadline = setTimeout(() => abort.abort(), WAIT_MS)
     try {
       await this.#wire.follow('watch', { create_request: create }, onMessage, abort.signal)
     } finally {
-      abort.abort()
-      await listening
-      clearTimeout(silence)
+      clearTimeout(deadline)
     }
-    if (isCompacted) return { error: 'compacted' }
-    return { revision: this.#revision, events }
-  }
-
-  async #allSent(signal: AbortSignal): Promise<void> {
-    while (this.#served.hasGauge && !signal.aborted) {
-      const metrics = await (await fetch(`${this.#served.url}/metrics`)).text()
-      const behind = /^etcd_debugging_mvcc_slow_watcher_total (\S+)$/m.exec(metrics)?.[1]
-      if (behind === undefined) throw new Error('etcd: no gauge of watchers that are behind')
-      if (Number(behind) === 0) return
-      await pause(10)
-    }
+    return isCompacted ? { error: 'compacted' } : { revision: this.#revision, events }
   }
 }
 

@@ -2,14 +2,15 @@
 // their responses. Run it with `npm run compare-etcd -- --operations 500 --seed 1`.
 import { isDeepStrictEqual } from 'node:util'
 import { parseCommandLine } from '../../command-line.ts'
-import { Draw, type OperationResult, type Event, type Operation } from './operations.ts'
+import { Draw, type OperationResult, type Operation } from './operations.ts'
 import { startEtcd, startQuorateAsEtcd, type DriveMode } from './etcd.ts'
+import { deletesNestedPut, isKnownDifference } from './known-differences.ts'
 import { startQuorate } from './quorate.ts'
 
 const HELP = `npm run compare-etcd -- [--operations 500] [--seed 1] [--port 23790] [--wire] [--gateway]
 
 Runs the same random operations on etcd (Debian: apt-get install etcd-server) and on a cluster of three Quorate nodes, and
-compares every answer. The ports PORT and PORT + 1 on loopback are etcd's. With --wire, both are asked over gRPC, and
+compares every response. The ports PORT and PORT + 1 on loopback are etcd's. With --wire, both are called over gRPC, and
 with --gateway through etcd's JSON gateway.
 `
 
@@ -24,6 +25,9 @@ const values = parseCommandLine(HELP, {
   },
 })
 
+/** Once the contents of the stores differ, most later responses do too. */
+const DIFFERENCES_MAX = 10
+
 const operations = Number(values.operations)
 const port = Number(values.port)
 const way: DriveMode = values.wire ? 'grpc' : values.gateway ? 'json' : 'half'
@@ -35,54 +39,41 @@ const [etcd, quorate] = await Promise.all([
 const counts = new Map<string, number>()
 let differences = 0
 let known = 0
+let revision = 1
+let compacted = 0
 try {
-  let revision = 1
-  let compacted = 0
-  for (let done = 0; done < operations; done++) {
+  for (let done = 0; done < operations && differences < DIFFERENCES_MAX; done++) {
     const operation = draw.operation(revision, compacted)
-    const theirs = await etcd.perform(operation)
-    const ours = await quorate.perform(operation)
-    const isRefused = 'error' in theirs
-    count(`${operation.op}${isRefused ? `: ${theirs.error}` : ''}`)
-    if (!isDeepStrictEqual(theirs, ours)) {
-      if (
-        isLongerWatch(operation, theirs, ours) ||
-        isDeepStrictEqual(theirs, withoutDeletesAt(compacted, operation, ours))
-      )
-        known++
-      else report(operation, theirs, ours)
-    }
-    if (!isRefused) revision = theirs.revision
-    if (operation.op === 'compact' && !isRefused) compacted = operation.revision
+    // A watch has no natural end, so it ends with the event of this put.
+    if (operation.op === 'watch') await compare({ op: 'put', key: operation.range.from, value: 'end', lease: 0 })
+    if (deletesNestedPut(operation)) known++
+    else await compare(operation)
   }
 } finally {
   await Promise.all([etcd.close(), quorate.close()])
 }
 for (const [what, times] of [...counts].sort(([a], [b]) => (a < b ? -1 : 1)))
   process.stdout.write(`${String(times).padStart(6)}  ${what}\n`)
-process.stdout.write(`${operations} operations, seed ${values.seed}: ${differences} differences, ${known} known\n`)
+process.stdout.write(
+  `${[...counts.values()].reduce((a, b) => a + b, 0)} operations, seed ${values.seed}: ${differences} differences, ${known} known\n`,
+)
 process.exitCode = differences === 0 ? 0 : 1
+
+async function compare(operation: Operation): Promise<void> {
+  const theirs = await etcd.perform(operation)
+  const ours = await quorate.perform(operation)
+  const isRejected = 'error' in theirs
+  count(`${operation.op}${isRejected ? `: ${theirs.error}` : ''}`)
+  if (!isDeepStrictEqual(theirs, ours)) {
+    if (isKnownDifference(operation, theirs, ours, compacted)) known++
+    else report(operation, theirs, ours)
+  }
+  if (!isRejected) revision = theirs.revision
+  if (operation.op === 'compact' && !isRejected) compacted = operation.revision
+}
 
 function count(what: string): void {
   counts.set(what, (counts.get(what) ?? 0) + 1)
-}
-
-/**
- * Known difference: Quorate serves a watch from a compacted revision if none of its keys' events were compacted
- * (README.md).
- */
-function isLongerWatch(operation: Operation, theirs: OperationResult, ours: OperationResult): boolean {
-  return operation.op === 'watch' && 'error' in theirs && theirs.error === 'compacted' && !('error' in ours)
-}
-
-/**
- * Known difference: in a watch that starts at the compacted revision, older etcd releases omit that revision's deletes
- * (README.md).
- */
-function withoutDeletesAt(compacted: number, operation: Operation, response: OperationResult): OperationResult {
-  if (operation.op !== 'watch' || 'error' in response || response.events === undefined) return response
-  const isKept = ({ kind, entry }: Event): boolean => kind === 'put' || entry.modRevision !== compacted
-  return { ...response, events: response.events.filter(isKept) }
 }
 
 function report(operation: Operation, theirs: OperationResult, ours: OperationResult): void {

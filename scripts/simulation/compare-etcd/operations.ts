@@ -132,7 +132,10 @@ export class Draw {
     return {
       op: 'watch',
       range: this.#range(),
-      revision: 1 + this.#below(revision),
+      revision:
+        this.#below(3) === 0
+          ? 1 + this.#below(revision)
+          : Math.min(revision, this.#revisionAround(revision, compacted)),
       prev: this.#below(2) === 0,
     }
   }

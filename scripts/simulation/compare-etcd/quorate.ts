@@ -1,5 +1,6 @@
 // Runs operations on a three-node Quorate cluster over its native HTTP API, using the nodes in round-robin order.
 import { unreachable } from '../../../src/lib/assert.ts'
+import { WAIT_MS } from '../../../test/support/deadline.ts'
 import { RealCluster } from '../../../test/support/real-cluster.ts'
 import type { OperationResult, Comparison, Entry, Event, Operation, Range, Step, Store } from './operations.ts'
 
@@ -132,6 +133,7 @@ class Quorate implements Store {
     return 'error' in listed ? listed : { ...listed, count: counted.count! }
   }
 
+  /** Collects the events up to the latest revision, which has changed a key in the range. */
   async #watch(operation: Extract<Operation, { op: 'watch' }>): Promise<OperationResult> {
     const abort = new AbortController()
     const path = `/v1/watch?${query(operation.range)}&revision=${operation.revision}${operation.prev ? '&prev' : ''}`
@@ -142,7 +144,7 @@ class Quorate implements Store {
     if (!response.ok) return refusal(path, (await response.json()) as { code: string; detail: string })
     const events: Event[] = []
     let rest = ''
-    const silence = setTimeout(() => abort.abort(), 150)
+    const deadline = setTimeout(() => abort.abort(), WAIT_MS)
     try {
       for await (const chunk of response.body!) {
         rest += Buffer.from(chunk).toString()
@@ -151,13 +153,13 @@ class Quorate implements Store {
           rest = rest.slice(end + 1)
           if (event.event === 'compacted') return { error: 'compacted' }
           if (event.event === 'put' || event.event === 'delete') events.push(eventOf(event, event.event))
-          silence.refresh()
         }
+        if (events.at(-1)?.entry.modRevision === this.#revision) break
       }
     } catch (error) {
       if (!abort.signal.aborted) throw error
     } finally {
-      clearTimeout(silence)
+      clearTimeout(deadline)
       abort.abort()
     }
     return { revision: this.#revision, events }

@@ -1,0 +1,55 @@
+// Recognizes the differences from etcd that README.md explains.
+import { isDeepStrictEqual } from 'node:util'
+import type { Entry, Event, Operation, OperationResult, Range, Step } from './operations.ts'
+
+const SORTED_FIELDS = { VERSION: 'version', CREATE: 'createRevision', MOD: 'modRevision', VALUE: 'value' } as const
+
+interface StepResult {
+  readonly entries?: readonly Entry[]
+  readonly succeeded?: boolean
+  readonly results?: readonly StepResult[]
+}
+
+export function isKnownDifference(
+  operation: Operation,
+  theirs: OperationResult,
+  ours: OperationResult,
+  compacted: number,
+): boolean {
+  if ('error' in ours) return false
+  if ('error' in theirs) return operation.op === 'watch' && theirs.error === 'compacted'
+  if (operation.op !== 'watch') return isDeepStrictEqual(withoutTies(operation, theirs), withoutTies(operation, ours))
+  const isKept = ({ kind, entry }: Event): boolean => kind === 'put' || entry.modRevision !== compacted
+  return isDeepStrictEqual(theirs, { ...ours, events: ours.events?.filter(isKept) })
+}
+
+/** Reduces sorted entries to the field by which they are sorted, so that the order of equal ones does not matter. */
+function withoutTies(operation: Operation, result: StepResult): object {
+  if (operation.op === 'txn') {
+    const steps = result.succeeded === true ? operation.success : operation.failure
+    return { ...result, results: result.results?.map((each, at) => withoutTies(steps[at]!, each)) }
+  }
+  if (operation.op !== 'get' || operation.more === undefined || operation.more.target === 'KEY') return result
+  const field = SORTED_FIELDS[operation.more.target]
+  return { ...result, entries: result.entries?.map((entry) => entry[field]) }
+}
+
+/** Whether a nested transaction puts a key that a later one deletes. Only etcd accepts that. */
+export function deletesNestedPut(operation: Operation): boolean {
+  if (operation.op !== 'txn') return false
+  return [operation.success, operation.failure].some((steps) => {
+    const putKeys: string[] = []
+    return steps.some((step) => {
+      if (step.op !== 'txn') return false
+      const writes = leavesOf(step)
+      const deletesPut = writes.some((each) => each.op === 'delete' && putKeys.some((key) => isIn(each.range, key)))
+      putKeys.push(...writes.flatMap((each) => (each.op === 'put' ? [each.key] : [])))
+      return deletesPut || deletesNestedPut(step)
+    })
+  })
+}
+
+const leavesOf = (step: Step): Step[] =>
+  step.op === 'txn' ? [...step.success, ...step.failure].flatMap(leavesOf) : [step]
+
+const isIn = ({ from, to }: Range, key: string): boolean => (to === undefined ? key === from : from <= key && key < to)
