@@ -186,7 +186,7 @@ function checkDeletions({ compactRevision, deletionsFrom }: ChangedKeysResult, f
   if (from >= earliest) return
   throw new QuorateError(
     'COMPACTED',
-    `Deletions before revision ${earliest} are no longer known, so the keys that existed at revision ${from} cannot be listed. Specify a single key, or r${earliest} or later.`,
+    `Deletions before revision ${earliest} are no longer known, so the keys that existed at revision ${from} cannot be listed. Specify r${earliest} or later. A single key may still be known at revision ${from}.`,
     { details: { compactRevision } },
   )
 }
