@@ -45,6 +45,11 @@ jobs:
       - run: npm test
 
   all:
+    strategy:
+      fail-fast: false
+      matrix:
+        # With the job `quick`, these are all parts of .ci/run.
+        parts: [unit wine, mutations, simulation, clusters, stores]
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
@@ -56,7 +61,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - name: Let strace attach to running nodes
         run: sudo sysctl kernel.yama.ptrace_scope=0
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.parts }}
         env:
           # A release runs every mutation and upgrade. Other commits run a rotating share.
           QUORATE_SHARD: ${{ github.ref_type == 'tag' && '1/1' || '' }}

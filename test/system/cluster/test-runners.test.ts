@@ -45,7 +45,10 @@ const VITEST = {
 // vitest would otherwise transform the linked package, unlike an installed one.
 const VITEST_CONFIG = String.raw`export default { test: { server: { deps: { external: [/\/dist\/bundle\//] } } } }`
 
-test.for(['jest-29', 'jest-30', 'vitest-3', 'vitest-5'])('advance moves the timers of %s', async (name, context) => {
+/** scripts/ci/evidence.sh names the newest releases instead. */
+const RUNNERS = (process.env['QUORATE_TEST_RUNNERS'] ?? 'jest-29 jest-30 vitest-3 vitest-5').split(' ')
+
+test.for(RUNNERS)('advance moves the timers of %s', async (name, context) => {
   context.skip(name === 'vitest-5' && process.versions.node.startsWith('20.'), 'vitest 5 needs Node.js 22')
   const runner = programFor(context, name)
   const { file, text, args } = name.startsWith('jest') ? JEST : VITEST

@@ -1,0 +1,43 @@
+# Sourced by .ci/run and evidence.sh: selects the parts to run, installs the programs that tests need, and records the
+# result and time of each group. The caller sets `parts` to the names of its parts, and may name further programs in
+# `debian_programs`.
+
+image_node=24
+programs=${XDG_CACHE_HOME:-$HOME/.cache}/quorate-test-programs
+wanted=${*:-$parts}
+
+for part in $wanted; do
+  [[ " $parts " != *" $part "* ]] || continue
+  printf 'Usage: %s [PART...]\nRuns all parts by default: %s\n' "$0" "$parts" >&2
+  [[ $part == --help || $part == -h ]] && exit 0
+  exit 2
+done
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+export TEST_REQUIRE_PROGRAMS=1
+
+is_wanted() { [[ " $wanted " == *" $1 "* ]]; }
+node_major() { node --print 'process.versions.node.split(".")[0]'; }
+
+# group NAME COMMAND...: records the command's exit code and times. A failure does not stop the later groups.
+group() {
+  local status=0 times TIMEFORMAT='%0R %0U %0S'
+  { times=$({ time "${@:2}" >&3 2>&3; } 2>&1) || status=$?; } 3>&1
+  echo "$status $times $1" >>"$work/groups"
+}
+
+# If a program cannot be installed, only the tests that need it fail.
+scripts/ci/install-programs.sh "$programs" ${debian_programs:-} || echo "Not all programs could be installed." >&2
+PATH=$PATH:$programs/bin
+
+installed_node=$(node_major)
+installed_path=$PATH
+if [[ $installed_node != "$image_node" ]]; then
+  npm install --prefix "$programs/node-$image_node" --loglevel=error "node@$image_node"
+  PATH=$programs/node-$image_node/node_modules/node/bin:$PATH
+  if [[ $(node_major) != "$image_node" ]]; then
+    echo "npm did not install the executable of Node.js $image_node. Allow the install script of the package node." >&2
+    exit 1
+  fi
+fi
