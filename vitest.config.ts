@@ -2,8 +2,9 @@
 // every core, because vitest's default of one fewer would halve a small machine. Cluster tests mostly wait, but only two
 // files run at a time, so that they do not delay each other's elections.
 //
-// The mode `quick` is `npm test`, `rest` is its complement, and any other mode runs everything. QUORATE_MUTATION=id
-// injects that bug into the sources, and QUORATE_RESULTS=file records the result of each test.
+// The mode `quick` is `npm test`, `rest` is its complement, `core` is `npm run test:core`, and any other mode runs
+// everything. QUORATE_MUTATION=id injects that bug into the sources, and QUORATE_RESULTS=file records the result of
+// each test.
 import { globSync } from 'tinyglobby'
 import { availableParallelism } from 'node:os'
 import { argv, env as given } from 'node:process'
@@ -78,14 +79,24 @@ const SEPARATE = ['test/system/cluster/**', 'test/raft/exploration/**', 'test/sy
 const STORES = 'test/system/cluster/store*.test.ts'
 const CAMPAIGNS = 'test/system/cluster/store*-campaign.test.ts'
 
+/** `npm run test:core` adds the other tests of the replicated store, and those that it needs on real processes. */
+const STORE_TESTS = find([
+  ...CORE,
+  ...SIMULATED,
+  'test/system/cluster/{durability,exactly-once,upgrade-from-later}.test.ts',
+])
+
+function isSelected(file: string, mode: string): boolean {
+  if (SPLIT.includes(file)) return true
+  if (QUICK.includes(file)) return mode !== 'rest'
+  return mode === 'core' ? STORE_TESTS.includes(file) : mode !== 'quick'
+}
+
 export default defineConfig(({ mode }) => {
   // A file that is named on the command line runs in every mode.
   const isNamed = argv.some((word, at) => /^(\.\/)?test\/./.test(word) && !argv[at - 1]!.startsWith('--'))
-  const [isQuick, isRest] = [mode === 'quick' && !isNamed, mode === 'rest' && !isNamed]
   const select = (include: string[], exclude: string[] = []) => ({
-    include: find(include, exclude).filter(
-      (file) => SPLIT.includes(file) || (QUICK.includes(file) ? !isRest : !isQuick),
-    ),
+    include: find(include, exclude).filter((file) => isNamed || isSelected(file, mode)),
   })
   const shared = (name: string, files: { include: string[] }, options: typeof COMMON) => ({
     plugins: [injectBug(), openPrivates('/src/node/')],
@@ -121,6 +132,7 @@ export default defineConfig(({ mode }) => {
       // Built files need no transformation.
       server: { deps: { external: [/\/dist\/.*\.js$/] } },
       sequence: { groupOrder },
+      env: { QUORATE_TESTS: mode },
       ...COMMON,
     },
   })
@@ -133,6 +145,7 @@ export default defineConfig(({ mode }) => {
     test: {
       reporters: RESULTS === undefined ? ['default'] : ['default', new Results(RESULTS, RESULTS_LABEL)],
       sequence: { sequencer: LongFirst },
+      coverage: { include: ['src/{raft,kv,node,storage}/**/*.ts'], reporter: ['text', 'html'], reportOnFailure: true },
       projects: [
         shared('unit', select(['test/**/*.test.ts'], [...SEPARATE, ...ISOLATED, ...SIMULATED, ...CORE]), COMMON),
         shared('core', select(CORE, [...SEPARATE, ...ISOLATED]), LOW_PRIORITY),

@@ -24,7 +24,8 @@ export const LAST_RELEASE = RELEASES.at(-1)!
 
 /** Whether this run tests a rolling upgrade from the release. The data of every release is always tested. */
 export const isUpgradeTested = (release: string): boolean =>
-  release === LAST_RELEASE || shardOf(RELEASES.slice(0, -1)).includes(release)
+  release === LAST_RELEASE ||
+  (process.env['QUORATE_TESTS'] !== 'core' && shardOf(RELEASES.slice(0, -1)).includes(release))
 
 /**
  * The settings with which the directories were written and must be opened. The cluster token lets a member change its
