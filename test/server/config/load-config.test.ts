@@ -2,10 +2,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Ajv } from 'ajv'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { ConfigError, loadConfig, type LoadedConfig } from '../../../src/server/config/index.ts'
-import { SETTINGS_SCHEMA, SETTING_NAMES, variableOf } from '../../../src/server/config/settings.ts'
+import { SETTING_NAMES, variableOf } from '../../../src/server/config/settings.ts'
 
 let folder = ''
 beforeAll(() => {
@@ -45,11 +44,6 @@ const secretFile = (text: string): string => {
   writeFileSync(path, text)
   return path
 }
-
-it('the settings schema is valid', () => {
-  const ajv = new Ajv({ strict: false })
-  expect([ajv.validateSchema(SETTINGS_SCHEMA), ajv.errors]).toEqual([true, null])
-})
 
 describe('precedence', () => {
   it('flags override variables, which override the file, which overrides defaults', () => {

@@ -1,6 +1,7 @@
-// Type-level tests for hand-written configurations. The type checker verifies this file; it does nothing at run time.
+// Type-level tests for configurations and settings. The type checker verifies this file; it does nothing at run time.
 import { expectTypeOf, test } from 'vitest'
 import type { LoadedConfig, NodeConfig, startNode } from '../../../src/index.ts'
+import type { Setting } from '../../../src/server/config/settings.ts'
 
 /** All fields of release 0.1.0. */
 const first = {
@@ -97,4 +98,18 @@ test('NodeConfig is an object type that applications can extend and map', () => 
     ...config,
     ...more,
   })).returns.toExtend<NodeConfig>()
+})
+
+test('a setting has only the keywords that are checked for its type', () => {
+  const help = { kind: 'text', group: 'common', placeholder: 'TEXT', description: 'text' } as const
+  const check = expectTypeOf<Setting>
+  check({ ...help, type: 'string', maxLength: 1 })
+  // @ts-expect-error: an unknown keyword
+  check({ ...help, type: 'string', format: 'uri' })
+  // @ts-expect-error: a keyword for integers
+  check({ ...help, type: 'string', maximum: 1 })
+  // @ts-expect-error: a keyword for strings
+  check({ ...help, type: 'integer', minimum: 0, maximum: 1, enum: ['1'] })
+  // @ts-expect-error: an unknown type
+  check({ ...help, type: 'boolean' })
 })
