@@ -742,8 +742,8 @@ export class Client {
    * - It then rejects new writes and transactions with CLOSED, and waits for the pending ones.
    * - It does not release or wait for any other lock, permit or lease. They expire after the client is closed.
    *
-   * Call it only on the parent of a store's client, because that client would close while the parent's jobs may still
-   * need it. A second call returns the result of the first. To end the wait early, call `close`.
+   * If you use `store` or `shards`, call it only on the parent client, whose jobs may still need the clients that they
+   * returned. A second call returns the result of the first. To end the wait early, call `close`.
    */
   async shutdown(options: ShutdownOptions = {}): Promise<boolean> {
     checkOptions(options, ALLOWED.shutdown)

@@ -58,7 +58,7 @@ and pass them as arguments. They are not modified.
 
 It restores each directory into the temporary directory (TMPDIR) as a trial, and recommends only one that passes. It
 offers distrusted states only as a last resort, and never one that differed from the majority's, or that an operator
-distrusted. If no directory is usable, it exits with 1; restore a backup then.
+distrusted. If no directory is usable, it exits with 1, and you must restore a backup.
 
 Examples:
   quorate recover /mnt/n1 /mnt/n3

@@ -49,8 +49,8 @@ Examples:
 With --from-etcd, applications can keep using etcd during the import. To cut over, stop their writes, wait for
 "0 behind", press Ctrl-C, and restart them against this store.
 
-Exit codes: 0 success, even if --if-absent or a prefix skipped keys, 1 other keys were skipped or the file is
-incomplete, 2 invalid usage or a malformed file, 5 cluster unavailable, 6 not finished (run the command again).
+Exit codes: 0 success, 1 keys could not be imported or the file is incomplete, 2 invalid usage or a malformed file,
+5 cluster unavailable, 6 not finished (run the command again). Skipping keys for --if-absent or a prefix is a success.
 With --prune: 1 also if a key was kept because another client wrote it. With --from-etcd: 1 also if the final check
 fails, 130 or 143 if interrupted.`
 
