@@ -1,4 +1,4 @@
-// Formats numbers for the cells of a table, and reads them back.
+// Formats numbers for the report, and reads the cells of a table back.
 import type { Summary } from './statistics.ts'
 
 export const NOT_MEASURED = 'not measured'
@@ -8,6 +8,12 @@ export const whole = (value: number): string => Math.round(value).toLocaleString
 export const twoPlaces = (value: number): string => value.toFixed(2)
 export const micros = (value: number): string => (value < 10 ? value.toFixed(1) : whole(value))
 export const mebibytes = (bytes: number): string => (bytes / 1024 ** 2).toFixed(0)
+
+/** Two significant digits, because rounds differ by more than the third. */
+export function ratio(value: number): string {
+  const text = value.toPrecision(2)
+  return Number(text) >= 10 ? whole(Number(text)) : text
+}
 
 /** Formats a summary as `median (minimum to maximum)`, or returns an empty cell. */
 export function rangeCell(summary: Summary | undefined, format: (value: number) => string): string {
@@ -30,5 +36,9 @@ export function parseCell(cell: string): Omit<Summary, 'count'> | undefined {
 /** Divides the medians as they are printed, so that a reader gets the same result. */
 export function quotientCell(dividend: string, divisor: string): string {
   const quotient = (parseCell(dividend)?.median ?? NaN) / (parseCell(divisor)?.median ?? NaN)
-  return Number.isFinite(quotient) ? twoPlaces(quotient) : ''
+  return Number.isFinite(quotient) ? ratio(quotient) : ''
 }
+
+/** `count` is that of logical cores, which may all be part of one processor. */
+export const coresOf = (count: number, model = 'an unknown CPU'): string =>
+  `${count} ${count === 1 ? 'core' : 'cores'} of ${model.trim()}`

@@ -1,12 +1,13 @@
 // npm run bench: parses the command line, runs the parts one after another, and writes the report.
 import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
-import { cpus, totalmem } from 'node:os'
+import { availableParallelism, cpus, totalmem } from 'node:os'
 import { join, resolve } from 'node:path'
 import process, { stderr, stdout } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { parseCommandLine } from '../command-line.ts'
 import { cleanUpAtExit, temporaryFolder } from './cleanup.ts'
+import { coresOf } from './format.ts'
 import { buildGoLoad } from './load/go-load.ts'
 import { ETCD3_VERSION, installEtcd3 } from './load/install-etcd3.ts'
 import { isWrkInstalled } from './load/wrk.ts'
@@ -14,6 +15,7 @@ import { FLEET_FAULTS } from './parts/fleet/faults.ts'
 import type { BenchContext, Part } from './parts/part.ts'
 import { PARTS } from './parts/index.ts'
 import { JOB_PREFIX_KEYS, JOBS } from './parts/isolation/jobs.ts'
+import { CHURN_MIN } from './parts/old-store.ts'
 import { REQUEST_IDS } from './parts/requests.ts'
 import { WORKLOADS } from './parts/workloads.ts'
 import { publish } from './publish/files.ts'
@@ -23,8 +25,8 @@ import { findEtcd } from './systems/etcd.ts'
 import { baselineIn, quorate } from './systems/quorate.ts'
 
 /** The settings of the published results. */
-const DEFAULT = { rounds: 3, seconds: 2, faults: 5, minutes: 40 }
-const SHORT = { ...DEFAULT, rounds: 1, seconds: 1, faults: 3 }
+const DEFAULT = { rounds: 7, seconds: 2, faults: 7, 'warm-up': 100, churn: 10_000, minutes: 65 }
+const SHORT = { ...DEFAULT, rounds: 1, seconds: 1, faults: 3, 'warm-up': 10 }
 
 /** The share of `--minutes` that is kept for the build before the run, and for the cleanup after it. */
 const RESERVE_MS = 25_000
@@ -65,6 +67,7 @@ results, and writes results.md and results.json to a folder. Without options it 
   --profile        the same as --only profile
   --rounds N       repetitions of each measurement (${DEFAULT.rounds})
   --seconds N      duration of each measurement (${DEFAULT.seconds})
+  --warm-up N      operations in each warm-up, as a percentage of the usual number (${DEFAULT['warm-up']})
   --faults N       repetitions of each fault in the failover part (${DEFAULT.faults})
   --machines A,B   cluster sizes in the scaling part, multiples of 3 up to ${MACHINES_MAX} (3,6,9)
   --requests A,B   rows of the requests part (${DEFAULT_REQUESTS}), from ${ALL_REQUESTS}
@@ -77,6 +80,7 @@ results, and writes results.md and results.json to a folder. Without options it 
                    faults in the fleet part (restart), from ${ALL_FLEET_FAULTS}
   --jobs A,B       bulk jobs in the isolation part (${ALL_JOBS})
   --keys N         keys in the isolation part, a multiple of ${JOB_PREFIX_KEYS} (${ISOLATION_KEYS})
+  --churn N        transactions in the old-store part, at least ${CHURN_MIN} (${DEFAULT.churn})
   --out DIR        folder for the results (a new folder in bench-results/)
 
 Parts:
@@ -97,7 +101,9 @@ const values = parseCommandLine(HELP, {
     profile: { type: 'boolean', default: false },
     rounds: { type: 'string' },
     seconds: { type: 'string' },
+    'warm-up': { type: 'string' },
     faults: { type: 'string' },
+    churn: { type: 'string' },
     machines: { type: 'string', default: '3,6,9' },
     requests: { type: 'string', default: DEFAULT_REQUESTS },
     workloads: { type: 'string', default: DEFAULT_WORKLOADS },
@@ -154,6 +160,8 @@ function checkBudget(): void {
 function checkPublishable(): void {
   if (values.baseline !== undefined || values.only !== undefined || values.short || values.profile)
     usage('--publish needs all default parts and one build; omit --baseline, --only, --short and --profile')
+  if (context.rounds < DEFAULT.rounds || context.faults < DEFAULT.faults || context.warmUpFactor < 1)
+    usage(`--publish needs at least ${DEFAULT.rounds} rounds, ${DEFAULT.faults} faults and the full warm-up`)
   if (context.etcd3 === undefined || !context.hasWrk)
     usage("--publish needs wrk, etcd and both of etcd's clients; --help lists the packages")
 }
@@ -177,6 +185,9 @@ async function prepare(): Promise<BenchContext> {
   const isolationKeys = Number(values.keys)
   if (!(isolationKeys > 0 && isolationKeys % JOB_PREFIX_KEYS === 0))
     usage(`--keys must be a positive multiple of ${JOB_PREFIX_KEYS}, not ${values.keys}`)
+  const churn = number('churn')
+  if (!(Number.isInteger(churn) && churn >= CHURN_MIN))
+    usage(`--churn must be an integer of at least ${CHURN_MIN}, not ${values.churn}`)
   const fleet = {
     fleetSizes: integers('clients'),
     fleetTlsSizes: integers('tls-clients'),
@@ -196,7 +207,9 @@ async function prepare(): Promise<BenchContext> {
     hasWrk: await isWrkInstalled(),
     rounds: Math.round(number('rounds')),
     seconds: number('seconds'),
+    warmUpFactor: number('warm-up') / 100,
     faults: Math.round(number('faults')),
+    churn,
     machineCounts,
     requests,
     workloads,
@@ -236,7 +249,7 @@ async function goLoad(): Promise<string | undefined> {
 }
 
 async function npmClient(): Promise<string | undefined> {
-  if (!parts.some(({ name }) => name === 'workloads' || name === 'fleet')) return undefined
+  if (!parts.some(({ name }) => ['workloads', 'old-store', 'fleet'].includes(name))) return undefined
   const installed = await installEtcd3(temporaryFolder('etcd3'))
   if ('path' in installed) return installed.path
   progress(`etcd's npm client cannot be installed: ${installed.absent}`)
@@ -267,7 +280,7 @@ function outputFolder(): string {
 function machine(): string {
   const kernel = execFileSync('uname', ['-sr'], { encoding: 'utf8' }).trim().split('-')[0]!
   const memory = (totalmem() / 1024 ** 3).toFixed(0)
-  return `${cpus().length} x ${cpus()[0]?.model.trim() ?? 'CPU'}, ${memory} GiB, ${kernel}`
+  return `${coresOf(availableParallelism(), cpus()[0]?.model)}, ${memory} GiB, ${kernel}`
 }
 
 function systems({ baseline, etcd }: BenchContext): string[] {

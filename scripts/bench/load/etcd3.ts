@@ -32,11 +32,14 @@ export interface Etcd3 extends KeyValues {
   readonly kv: {
     range(request: object): Promise<RangeResponse>
     deleteRange(request: object): Promise<unknown>
+    compact(request: object): Promise<unknown>
     txn(request: object): Promise<{
       readonly header: RangeResponse['header']
       readonly responses: readonly { readonly response_range?: RangeResponse }[]
     }>
   }
+  readonly maintenance: { defragment(): Promise<unknown> }
+  close(): void
   lease(ttlSeconds: number): EventEmitter & { release(): void; grant(): Promise<string>; put(key: string): Put }
   stm(options: { retries: number }): { transact(body: (transaction: KeyValues) => unknown): Promise<unknown> }
   watch(): WatchBuilder

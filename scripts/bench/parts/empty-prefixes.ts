@@ -1,16 +1,18 @@
 // Measures deletions of empty prefixes on one node. They do almost no work, so they show the cost of admitting a range.
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { Results } from './comparison/results.ts'
-import { Comparison } from './comparison/rounds.ts'
+import { Comparison, warmUpSeconds, type WarmUp } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
 
 const CALLERS = 64
+const WARM_UP: WarmUp = { operations: 50_000, perSecond: 5_000 }
 
 export const emptyPrefixes: Part = {
   name: 'empty-prefixes',
   runs: 'by name',
-  budgetSeconds: (context) => storesOf(context) * (5 + (context.rounds + 1) * (context.seconds + 3)),
+  budgetSeconds: (context) =>
+    storesOf(context) * (5 + warmUpSeconds(context, WARM_UP) + context.rounds * (context.seconds + 3)),
   summary: `deletions of empty prefixes on one node, ${CALLERS} callers`,
   run,
 }
@@ -25,7 +27,7 @@ async function run(context: BenchContext): Promise<PartResult> {
     const trials = builds.map((build) => testbed.client(build, { kind: 'delete-empty-prefix', callers: CALLERS }))
     const rows = [{ name: `Delete an empty prefix, ${CALLERS} callers`, trials }]
     const comparison = new Comparison(context, 'empty-prefixes', testbed)
-    await comparison.run(rows, { warmUpSeconds: context.seconds, hasLeadIn: true })
+    await comparison.run(rows, { warmUp: WARM_UP, hasLeadIn: true })
     const columns = ['Quorate', context.baseline?.name ?? 'Baseline'] as const
     const results = new Results(comparison.samples)
     const tables = [

@@ -8,6 +8,7 @@ import { CALLS_PER_SECOND, CLIENT_FAULTS, runClientTrial, type ClientTrial } fro
 import { KILL, STOP } from './failover/faults.ts'
 import { FREEZE_MS, runSeries, steadyRate, type Series } from './failover/series.ts'
 import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
+import { withRatioColumn } from './ratio-column.ts'
 
 interface Row extends Series {
   readonly fault: string
@@ -72,7 +73,7 @@ async function run(context: BenchContext): Promise<PartResult> {
   return {
     title: 'Failover',
     tables: [
-      outageTable(rows, context.faults),
+      withRatioColumn(outageTable(rows, context.faults)),
       ...(clientRows.length > 0 ? [clientTable(clientRows)] : []),
       loadTable(rows),
     ],

@@ -3,7 +3,7 @@
 import { execPath } from 'node:process'
 import { setTimeout as pause } from 'node:timers/promises'
 import { request } from 'undici'
-import { mebibytes, rangeCell, whole } from '../format.ts'
+import { mebibytes, onePlace, rangeCell, whole } from '../format.ts'
 import { runProgram } from '../load/run-program.ts'
 import { anonymousBytes, cpuMicros, exitedChildrenMicros } from '../measure.ts'
 import { summarize } from '../statistics.ts'
@@ -11,6 +11,7 @@ import type { System } from '../systems/system.ts'
 import { Testbed, type Subject } from './comparison/testbed.ts'
 import { restartRows } from './listings.ts'
 import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
+import { withRatioColumn } from './ratio-column.ts'
 
 /** V8 shrinks its heap some seconds after a start. That is not part of the idle cost. */
 const SETTLE_MS = 12_000
@@ -36,21 +37,22 @@ async function run(context: BenchContext): Promise<PartResult> {
     for (const url of stores.flatMap(({ system }) => system.urls)) await (await request(`${url}/metrics`)).body.text()
     context.progress('idle: measuring')
     await pause(SETTLE_MS)
+    const cells = await Promise.all(stores.map((store) => idleCells(context, store)))
     const rows = [
-      ['Idle CPU of three nodes, % of a core', ...(await Promise.all(stores.map((store) => idleCell(context, store))))],
-      ['Private memory of an idle node, MiB', ...stores.map(memory)],
+      ['Idle CPU of three nodes, % of a core', ...cells.map(({ cpu }) => cpu)],
+      ['Private memory of an idle node, MiB', ...cells.map(({ memory }) => memory)],
       ['CPU time of `quorate get`, ms', ...(await commandCells(context, stores))],
       ...(await restartRows(context, stores)),
     ]
     return {
       title: 'Idle cost',
       tables: [
-        {
+        withRatioColumn({
           title: 'Three nodes with 100 keys',
           head: ['', ...stores.map(({ name }) => name)],
           rows,
           caption: `The slower heartbeat is \`${SLOW_HEARTBEAT.join(' ')}\`.`,
-        },
+        }),
       ],
       notes: ['The metrics of each node were scraped once beforehand. Starts use the code cache of an earlier run.'],
       raw: rows,
@@ -60,17 +62,20 @@ async function run(context: BenchContext): Promise<PartResult> {
   }
 }
 
-const memory = ({ system }: Subject): string => rangeCell(summarize(system.pids.map(anonymousBytes)), mebibytes)
-
-async function idleCell({ rounds, seconds }: BenchContext, { system }: Subject): Promise<string> {
+async function idleCells(
+  { rounds, seconds }: BenchContext,
+  { system }: Subject,
+): Promise<Record<'cpu' | 'memory', string>> {
   const used = (): number => system.pids.reduce((sum, pid) => sum + cpuMicros(pid), 0)
   const percentages: number[] = []
+  const bytes: number[] = []
   while (percentages.length < rounds) {
     const [before, startMs] = [used(), performance.now()]
     await pause(2_000 * seconds)
     percentages.push((used() - before) / (10 * (performance.now() - startMs)))
+    bytes.push(...system.pids.map(anonymousBytes))
   }
-  return rangeCell(summarize(percentages), (percentage) => percentage.toFixed(1))
+  return { cpu: rangeCell(summarize(percentages), onePlace), memory: rangeCell(summarize(bytes), mebibytes) }
 }
 
 /** The first run of each build is not counted, because it fills the code cache. */

@@ -6,6 +6,7 @@ import { idle } from './idle.ts'
 import { isolation } from './isolation.ts'
 import { largeValues } from './large-values.ts'
 import { listings } from './listings.ts'
+import { oldStore } from './old-store.ts'
 import type { Part } from './part.ts'
 import { profile } from './profile.ts'
 import { requests } from './requests.ts'
@@ -20,6 +21,7 @@ export const PARTS: readonly Part[] = [
   requests,
   throughput,
   listings,
+  oldStore,
   scaling,
   isolation,
   largeValues,

@@ -1,6 +1,6 @@
 // Measures GET and PUT throughput with values of 256 KiB.
 import { Results } from './comparison/results.ts'
-import { Comparison, type RoundOptions, type Workload } from './comparison/rounds.ts'
+import { Comparison, warmUpSeconds, type WarmUp, type Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
 
@@ -8,12 +8,15 @@ const DATA = { keys: 256, valueBytes: 256 * 1024 }
 /** Few callers saturate a store with values of this size. */
 const CALLERS = 16
 
-const optionsOf = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds: seconds, hasLeadIn: false })
+const GETS: WarmUp = { operations: 10_000, perSecond: 2_500 }
+const PUTS: WarmUp = { operations: 500, perSecond: 150 }
 
 export const largeValues: Part = {
   name: 'large-values',
   runs: 'default',
-  budgetSeconds: (context) => storesOf(context) * (6 + (context.rounds + 1) * (2 * context.seconds + 2)),
+  budgetSeconds: (context) =>
+    storesOf(context) *
+    (8 + warmUpSeconds(context, GETS) + warmUpSeconds(context, PUTS) + context.rounds * (2 * context.seconds + 2)),
   summary: 'GET and PUT of 256 KiB values',
   run,
 }
@@ -33,8 +36,8 @@ async function run(context: BenchContext): Promise<PartResult> {
     const [get, put] = [workload('get'), workload('put')]
     const comparison = new Comparison(context, 'large-values', testbed)
     // All reads come first, because the puts leave compactions behind.
-    await comparison.run([get], optionsOf(context))
-    await comparison.run([put], { ...optionsOf(context), settles: true })
+    await comparison.run([get], { warmUp: GETS, hasLeadIn: false })
+    await comparison.run([put], { warmUp: PUTS, hasLeadIn: false, settles: true })
     const results = new Results(comparison.samples)
     const tables = [
       {

@@ -16,6 +16,8 @@ export interface BenchContext {
   readonly rounds: number
   /** Duration of a single measurement. */
   readonly seconds: number
+  /** The factor for the number of operations in each warm-up; 1 for published results. */
+  readonly warmUpFactor: number
   /** Number of times that the failover part injects each fault. */
   readonly faults: number
   /** Cluster sizes in the scaling part; multiples of three. */
@@ -35,6 +37,8 @@ export interface BenchContext {
   readonly isolationJobs: readonly string[]
   /** Number of keys in the isolation part; a multiple of `JOB_PREFIX_KEYS`. */
   readonly isolationKeys: number
+  /** Number of transactions that age each store in the old-store part. */
+  readonly churn: number
   /** Whether to run fewer workloads, for a first impression. */
   readonly isShort: boolean
   /** The value of `performance.now()` at which the part is aborted. */

@@ -1,12 +1,12 @@
 // Measures the throughput of common single-key requests, each against its counterpart on etcd, and optionally against
 // another build of Quorate.
-import { rangeCell, twoPlaces, whole } from '../format.ts'
+import { rangeCell, ratio, whole } from '../format.ts'
 import type { GoLoadOptions } from '../load/go-load.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import type { WrkOptions } from '../load/wrk.ts'
 import { grpcFloor } from '../systems/grpc-floor.ts'
 import { mainThreadCpu, Results } from './comparison/results.ts'
-import { Comparison, type RoundOptions, type Sample, type Workload } from './comparison/rounds.ts'
+import { Comparison, warmUpSeconds, type Sample, type WarmUp, type Workload } from './comparison/rounds.ts'
 import { Testbed, type Trial } from './comparison/testbed.ts'
 import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 
@@ -91,17 +91,14 @@ const NOTES = [
 /** The trials are those of Quorate, etcd and the baseline, in this order. */
 type Row = Request & Workload
 
-const optionsOf = ({ seconds }: BenchContext): RoundOptions => ({
-  warmUpSeconds: Math.floor(1.5 * seconds) || 1,
-  hasLeadIn: true,
-})
+const WARM_UP: WarmUp = { operations: 50_000, perSecond: 8_000 }
 
 export const requests: Part = {
   name: 'requests',
   runs: 'always',
   budgetSeconds: (context) =>
     storesOf(context) *
-    (5 + context.requests.length * (1.5 * context.seconds + context.rounds * (context.seconds + 1.1))),
+    (5 + context.requests.length * (warmUpSeconds(context, WARM_UP) + context.rounds * (context.seconds + 1.1))),
   summary: `PUT and GET with proxy headers, conditions, TTLs, stale reads and etcd's Go client, ${CALLERS} callers`,
   run,
 }
@@ -115,7 +112,7 @@ async function run(context: BenchContext): Promise<PartResult> {
     const grpcGet = rows.find(({ id }) => id === 'grpc-get')
     const floor = grpcGet && testbed.go(await testbed.start(grpcFloor), { ...GET, clients: CALLERS })
     const floors = floor === undefined ? [] : [{ name: "Floor: get through etcd's Go client", trials: [floor] }]
-    await comparison.run([...floors, ...ordered], optionsOf(context))
+    await comparison.run([...floors, ...ordered], { warmUp: WARM_UP, hasLeadIn: true })
     const results = new Results(comparison.samples)
     const title = `${CALLERS} callers, ${whole(BENCH_KEYS)} keys, ${BENCH_VALUE_BYTES}-byte values`
     const caption =
@@ -150,8 +147,8 @@ async function startRows(testbed: Testbed): Promise<Row[]> {
 function ttlNotes(results: Results, rows: readonly Row[]): string[] {
   const [withTtl, bare] = ['ttl-put', 'http-put'].map((wanted) => rows.find(({ id }) => id === wanted)?.trials ?? [])
   return withTtl!.flatMap((trial, at) => {
-    const ratio = rangeCell(results.ratio(trial, bare![at]), twoPlaces)
-    return ratio === '' ? [] : [`${trial!.subject.name}: a PUT with a TTL has ${ratio} of the rate of a bare PUT.`]
+    const share = rangeCell(results.ratio(trial, bare![at]), ratio)
+    return share === '' ? [] : [`${trial!.subject.name}: a PUT with a TTL has ${share} of the rate of a bare PUT.`]
   })
 }
 

@@ -1,5 +1,5 @@
 // Projects the write capacity of a cluster from the CPU time of its busiest machine, and builds the tables.
-import { micros, rangeCell, twoPlaces, whole } from '../format.ts'
+import { micros, rangeCell, ratio, twoPlaces, whole } from '../format.ts'
 import { median, summarize, type Summary } from '../statistics.ts'
 import { MACHINES_PER_SHARD } from '../systems/sharded-cluster.ts'
 import type { Table } from './part.ts'
@@ -63,7 +63,7 @@ export const scalingTable = (points: readonly ScalingPoint[]): Table => ({
       twoPlaces(median(loaded.map((interval) => coresOf(interval)))),
       micros(median(loaded.map((interval) => sum(microsPerWrite(interval, idle))))),
       rangeCell(busiestOf(point), micros),
-      rangeCell(capacityOf(point, points), twoPlaces),
+      rangeCell(capacityOf(point, points), ratio),
     ]
   }),
 })

@@ -1,9 +1,9 @@
 // Measures the two extremes of concurrency: the throughput of the TypeScript client, which batches the calls of many
 // callers, and the latency of a single client that sends one request at a time.
-import { rangeCell, twoPlaces, whole } from '../format.ts'
+import { rangeCell, ratio, twoPlaces, whole } from '../format.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { medianLatencyMs, Results } from './comparison/results.ts'
-import { Comparison, type RoundOptions, type Workload } from './comparison/rounds.ts'
+import { Comparison, warmUpSeconds, type RoundOptions, type Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 
@@ -12,15 +12,19 @@ const CALLERS = 1_000
 const TXN_CALLERS = 16
 const TXN_PUTS = 128
 
-const batchedOptions = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds: seconds, hasLeadIn: true })
+const BATCHED: RoundOptions = { warmUp: { operations: 100_000, perSecond: 15_000 }, hasLeadIn: true }
 /** A median latency does not depend on the first moments of a run. */
-const singleOptions = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds: seconds, hasLeadIn: false })
+const SINGLE: RoundOptions = { warmUp: { operations: 5_000, perSecond: 750 }, hasLeadIn: false }
 
 export const throughput: Part = {
   name: 'throughput',
   runs: 'by name',
   budgetSeconds: (context) =>
-    storesOf(context) * (5 + 5 * (context.seconds + context.rounds * (context.seconds + 1.5))),
+    storesOf(context) *
+    (5 +
+      3 * warmUpSeconds(context, BATCHED.warmUp) +
+      2 * warmUpSeconds(context, SINGLE.warmUp) +
+      5 * context.rounds * (context.seconds + 1.5)),
   summary: `the TypeScript client with ${whole(CALLERS)} callers, and the latency of a single HTTP client`,
   run,
 }
@@ -45,8 +49,8 @@ async function run(context: BenchContext): Promise<PartResult> {
     const txn = batched(`Puts in transactions of ${TXN_PUTS}`, 'txn', TXN_CALLERS)
     const [onePut, oneGet] = [single('put'), single('get')]
     const comparison = new Comparison(context, 'throughput', testbed)
-    await comparison.run([put, txn, get], batchedOptions(context))
-    await comparison.run([onePut, oneGet], singleOptions(context))
+    await comparison.run([put, txn, get], BATCHED)
+    await comparison.run([onePut, oneGet], SINGLE)
     const results = new Results(comparison.samples)
     return {
       title: 'The TypeScript client, and a single client',
@@ -71,6 +75,6 @@ const latencyTable = (results: Results, workloads: readonly Workload[]): Table =
       rangeCell(results.summary(trial, medianLatencyMs), twoPlaces),
       results.cpuCell(trial, ({ serverCpu }) => serverCpu),
     ]),
-    rangeCell(results.ratio(trials[1], trials[0], medianLatencyMs), twoPlaces),
+    rangeCell(results.ratio(trials[1], trials[0], medianLatencyMs), ratio),
   ]),
 })

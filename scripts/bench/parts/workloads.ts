@@ -7,45 +7,64 @@ import { BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { KEYS_PER_PREFIX, type ScenarioName } from '../load/workloads/scenarios.ts'
 import { waitUntilIdle, type System } from '../systems/system.ts'
 import { Results } from './comparison/results.ts'
-import { Comparison } from './comparison/rounds.ts'
+import { Comparison, warmUpOperations, warmUpSeconds, type WarmUp } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
-import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 import { workloadTables, type WorkloadRow } from './workloads/report.ts'
-import { firstLoadsIn, WorkloadTrial, type Contender, type WorkloadShape } from './workloads/trial.ts'
+import { ColdTrial, firstLoadsIn, WorkloadTrial, type Contender, type WorkloadShape } from './workloads/trial.ts'
 
 interface Definition extends WorkloadShape {
   readonly name: string
+  /** A workload without a warm-up gets a new cluster for each measurement. */
+  readonly warmUp: WarmUp
 }
+
+const after = (operations: number, perSecond: number): Pick<Definition, 'warmUp'> => ({
+  warmUp: { operations, perSecond },
+})
+const COLD = after(0, Infinity)
+const isCold = ({ warmUp }: Pick<Definition, 'warmUp'>): boolean => warmUp.operations === 0
 
 /** The keys are the values of `--workloads`. First loads come last, because they need a much larger data set. */
 export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
-  ['put-callers', { name: 'Put, one client with 256 callers', scenario: 'put', clients: 1, callers: 256 }],
-  ['get-callers', { name: 'Get, one client with 256 callers', scenario: 'get', clients: 1, callers: 256 }],
-  ['put-clients', { name: 'Put, 64 clients', scenario: 'put', clients: 64 }],
-  ['get-clients', { name: 'Get, 64 clients', scenario: 'get', clients: 64 }],
-  ['free-lock', { name: 'Take and release a free lock', scenario: 'lock', clients: 1 }],
-  ['contended-lock', { name: '16 clients take turns at one lock', scenario: 'lock', clients: 16 }],
-  ['transactions', { name: '8 clients update one key in transactions', scenario: 'counter', clients: 8 }],
-  ['fan-out', { name: 'A change reaches 300 clients', scenario: 'fan-out', clients: 300 }],
-  ['idle', { name: '300 idle clients with a lease and a watch', scenario: 'idle', clients: 300 }],
-  ['repeated-load', { name: 'Load a prefix of 1,000 keys again', scenario: 'repeated-load', clients: 1 }],
-  ['first-load', { name: 'Load a prefix of 1,000 keys for the first time', scenario: 'first-load', clients: 1 }],
+  [
+    'put-callers',
+    { name: 'Put, one client with 256 callers', scenario: 'put', clients: 1, callers: 256, ...after(120_000, 5_500) },
+  ],
+  [
+    'get-callers',
+    { name: 'Get, one client with 256 callers', scenario: 'get', clients: 1, callers: 256, ...after(400_000, 10_500) },
+  ],
+  ['put-clients', { name: 'Put, 64 clients', scenario: 'put', clients: 64, ...after(40_000, 2_400) }],
+  ['get-clients', { name: 'Get, 64 clients', scenario: 'get', clients: 64, ...after(60_000, 3_500) }],
+  ['free-lock', { name: 'Take and release a free lock', scenario: 'lock', clients: 1, ...after(10_000, 220) }],
+  ['cold-lock', { name: 'A free lock on a cold cluster', scenario: 'lock', clients: 1, ...COLD }],
+  [
+    'contended-lock',
+    { name: '16 clients take turns at one lock', scenario: 'lock', clients: 16, ...after(5_000, 140) },
+  ],
+  [
+    'transactions',
+    { name: '8 clients update one key in transactions', scenario: 'counter', clients: 8, ...after(6_000, 180) },
+  ],
+  ['fan-out', { name: 'A change reaches 300 clients', scenario: 'fan-out', clients: 300, ...after(300, 40) }],
+  ['idle', { name: '300 idle clients with a lease and a watch', scenario: 'idle', clients: 300, ...after(12, 1) }],
+  [
+    'repeated-load',
+    { name: 'Load a prefix of 1,000 keys again', scenario: 'repeated-load', clients: 1, ...after(2_000, 270) },
+  ],
+  // One pass, because each first load uses up a prefix.
+  [
+    'first-load',
+    { name: 'Load a prefix of 1,000 keys for the first time', scenario: 'first-load', clients: 1, ...after(1, 130) },
+  ],
 ])
 
 const GENERATOR = typeScriptProgram(new URL('../load/workloads/generator.ts', import.meta.url))
 /** How long to wait for the background work that earlier writes have caused. */
 const SETTLE_MS_MAX = 10_000
-/** The warm-up, in rounds. V8 needs longer to compile code that runs only a few hundred times a second. */
-const WARM_UP_ROUNDS: Readonly<Record<ScenarioName, number>> = {
-  put: 3,
-  get: 3,
-  lock: 6,
-  counter: 6,
-  idle: 6,
-  'fan-out': 2,
-  'repeated-load': 2,
-  'first-load': 1,
-}
+/** The typical time to start a cluster and a generator, and to wait until they are idle. */
+const COLD_START_SECONDS = 4
 
 export const workloads: Part = {
   name: 'workloads',
@@ -60,9 +79,9 @@ function budgetSeconds(context: BenchContext): number {
   // Each store has one client in JavaScript, and etcd also has the Go client.
   const clients = storesOf(context) + (context.etcd === undefined ? 0 : 1)
   const rows = context.workloads.map((key) => {
-    const { scenario } = WORKLOADS.get(key)!
-    const round = scenario === 'idle' ? 7 : seconds + 0.3
-    return storesOf(context) * WARM_UP_ROUNDS[scenario] * seconds + clients * (3 + rounds * round)
+    const definition = WORKLOADS.get(key)!
+    const round = (definition.scenario === 'idle' ? 7 : seconds + 0.3) + (isCold(definition) ? COLD_START_SECONDS : 0)
+    return clients * (3 + warmUpSeconds(context, definition.warmUp) + rounds * round)
   })
   return rows.reduce((sum, row) => sum + row, 8 * clients)
 }
@@ -88,20 +107,32 @@ async function run(context: BenchContext): Promise<PartResult> {
       if (!context.workloads.includes(key)) continue
       await comparison.attempts.make(definition.name, async () => {
         await prepare(context, testbed, definition.scenario)
-        rows.push(await measure(context, comparison, contenders, definition))
+        rows.push(await measure(comparison, contenders, definition))
       })
     }
     const tables = workloadTables(new Results(comparison.samples), rows, context.baseline?.name)
+    tables.push(warmUpTable(context))
     return { title: 'Workloads', tables, ...comparison.summary(notes) }
   } finally {
     await testbed.stop()
   }
 }
 
+const warmUpTable = (context: BenchContext): Table => ({
+  title: 'Warm-up',
+  head: ['', 'Operations of each store and client, at least'],
+  rows: [...WORKLOADS]
+    .filter(([key]) => context.workloads.includes(key))
+    .map(([, { name, warmUp }]) => [name, whole(warmUpOperations(context, warmUp))]),
+  caption:
+    'Node.js optimizes only code that runs often, so a quiet cluster stays cold. Each round on a cold cluster has new nodes and a new client; the other rows share their clusters, and run in this order.',
+})
+
 /** Separate clusters keep the idle clients of the two libraries apart. */
 async function startContenders(context: BenchContext, testbed: Testbed): Promise<Contenders> {
   const quorate = async (build: System): Promise<Contender> => ({
     subject: (await testbed.start(build, 'quorate'))!,
+    store: build,
     client: 'TypeScript client',
     program: GENERATOR,
     library: { name: 'quorate', module: build.clientModule! },
@@ -111,11 +142,12 @@ async function startContenders(context: BenchContext, testbed: Testbed): Promise
   if (context.etcd === undefined) return { ours, baseline }
   const built = await buildGoLoad(temporaryFolder('clients'), './workloads')
   if ('absent' in built) throw new Error(`no generator of workloads with etcd's Go client: ${built.absent}`)
-  const cluster = async (name: string) => (await testbed.start({ ...context.etcd!, name }, 'etcd'))!
-  const go: Contender = { subject: await cluster('etcd'), client: 'Go', program: [built.path, []] }
+  const store = context.etcd
+  const cluster = async (name: string) => (await testbed.start({ ...store, name }, 'etcd'))!
+  const go: Contender = { subject: await cluster('etcd'), store, client: 'Go', program: [built.path, []] }
   if (context.etcd3 === undefined) return { ours, go, baseline }
   const library = { name: 'etcd3', module: context.etcd3 } as const
-  const npm = { subject: await cluster('the second etcd'), client: 'etcd3', program: GENERATOR, library }
+  const npm = { subject: await cluster('the second etcd'), store, client: 'etcd3', program: GENERATOR, library }
   return { ours, npm, go, baseline }
 }
 
@@ -131,21 +163,20 @@ async function prepare({ rounds, seconds }: BenchContext, testbed: Testbed, scen
 }
 
 async function measure(
-  { seconds }: BenchContext,
   comparison: Comparison,
   contenders: Contenders,
-  { name, ...shape }: Definition,
+  { name, warmUp, ...shape }: Definition,
 ): Promise<WorkloadRow> {
   const { scenario } = shape
-  const trialOf = (contender: Contender): WorkloadTrial => new WorkloadTrial(contender, shape)
+  const trialOf = (contender: Contender): WorkloadTrial =>
+    isCold({ warmUp }) ? new ColdTrial(contender, shape) : new WorkloadTrial(contender, shape)
   const ours = trialOf(contenders.ours)
   const [npm, go, baseline] = [contenders.npm, contenders.go, contenders.baseline].map(
     (other) => other && trialOf(other),
   )
   const trials = [baseline, ours, go, npm].filter((trial) => trial !== undefined)
   try {
-    const warmUpSeconds = WARM_UP_ROUNDS[scenario] * seconds
-    await comparison.run([{ name, trials }], { warmUpSeconds, hasLeadIn: true, settles: scenario === 'put' })
+    await comparison.run([{ name, trials }], { warmUp, hasLeadIn: true, settles: scenario === 'put' })
   } finally {
     await Promise.all(trials.map((trial) => trial.stop()))
   }

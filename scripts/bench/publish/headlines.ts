@@ -8,6 +8,8 @@ export interface Headline {
   readonly unit: string
   /** Returns an empty cell if the column was not measured. */
   readonly cell: (column: string) => string
+  /** Returns the ratio of Quorate to this column, or an empty cell. */
+  readonly ratioTo: (column: string) => string
 }
 
 /** The first table of a part has its main results. */
@@ -15,7 +17,12 @@ const mainTable = ({ results }: BenchResults, name: string): Table | undefined =
   results.find(({ part }) => part === name)?.result.tables[0]
 
 const rowsOf = (table: Table | undefined, unit: string): Headline[] =>
-  table?.rows.map((row) => ({ name: row[0]!, unit, cell: (column) => row[table.head.indexOf(column)] ?? '' })) ?? []
+  table?.rows.map((row) => ({
+    name: row[0]!,
+    unit,
+    cell: (column) => row[table.head.indexOf(column)] ?? '',
+    ratioTo: (column) => row.find((_, at) => table.head[at - 1] === column && table.head[at] === 'Ratio') ?? '',
+  })) ?? []
 
 /** Rates, with a column for each of etcd's clients. */
 export const workloadHeadlines = (results: BenchResults): Headline[] =>
@@ -25,7 +32,12 @@ export const workloadHeadlines = (results: BenchResults): Headline[] =>
 export function clusterHeadlines(results: BenchResults): Headline[] {
   const idle = rowsOf(mainTable(results, 'idle'), '').filter(({ name }) => /idle/i.test(name))
   return [
-    ...idle.map(({ name, cell }) => ({ name: name.split(', ')[0]!, unit: name.split(', ')[1]!, cell })),
+    ...idle.map(({ name, cell, ratioTo }) => ({
+      name: name.split(', ')[0]!,
+      unit: name.split(', ')[1]!,
+      cell,
+      ratioTo,
+    })),
     ...rowsOf(mainTable(results, 'failover'), 'ms without writes'),
   ]
 }

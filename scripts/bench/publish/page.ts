@@ -11,6 +11,7 @@ const SECTIONS: Readonly<Record<string, string>> = {
   requests: 'Requests',
   'large-values': 'Large values',
   listings: 'Listings, memory and restarts',
+  'old-store': 'An old store',
   scaling: 'Scaling',
 }
 

@@ -1,5 +1,5 @@
 // Generates the tables in the README's section on performance.
-import { medianOfCell, NOT_MEASURED, quotientCell } from '../format.ts'
+import { medianOfCell, NOT_MEASURED } from '../format.ts'
 import { ETCD_CLIENTS } from '../parts/workloads/report.ts'
 import { markdownTable, type BenchResults } from '../report.ts'
 import { clusterHeadlines, workloadHeadlines, type Headline } from './headlines.ts'
@@ -29,8 +29,7 @@ function tableOf(
 ): string {
   const cellsOf = (row: Headline): string[] => {
     const median = (column: string): string => medianOfCell(row.cell(column)) || NOT_MEASURED
-    const ours = median('Quorate')
-    return [label(row), ours, ...others.flatMap((other) => [median(other), quotientCell(ours, median(other))])]
+    return [label(row), median('Quorate'), ...others.flatMap((other) => [median(other), row.ratioTo(other)])]
   }
   return markdownTable({
     head: [title, 'Quorate', ...others.flatMap((other) => [other, 'Ratio'])],

@@ -43,7 +43,7 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
       '--listen-client-urls',
       certificates ? `${url},${tlsUrl}` : url,
       '--advertise-client-urls',
-      url,
+      certificates ? tlsUrl : url,
       ...tls,
     ]
     const peers = ['--listen-peer-urls', peerUrlOf(at), '--initial-advertise-peer-urls', peerUrlOf(at)]
@@ -52,7 +52,7 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
       name,
       url,
       dataDir,
-      new ServerProcess('etcd', [...identity, ...clients, ...peers, ...rest]).start(),
+      new ServerProcess('etcd', [...identity, ...clients, ...peers, ...rest, ...(options.flags ?? [])]).start(),
     )
     return certificates ? Object.assign(started, { tlsUrl }) : started
   })

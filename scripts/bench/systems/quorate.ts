@@ -68,6 +68,8 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
     const [listen, peers] = [`127.0.0.1:${ports[2 * at]}`, `127.0.0.1:${ports[2 * at + 1]}`]
     const identity = ['--name', name, '--data-dir', dataDir, '--initial-cluster', members]
     const addresses = ['--listen', listen, '--peer-listen', peers, '--peer-advertise', peers]
+    // Clients with TLS ignore http:// addresses, and would connect to each node to learn its name.
+    if (certificates) addresses.push('--advertise', `https://${listen}`)
     const rest = ['--ballast-size', '0', '--log-level', 'warn', ...(options.flags ?? [])]
     const runtime = options.nodeArguments?.(at) ?? []
     const args = [...runtime, options.bin ?? BIN, 'serve', ...identity, ...addresses, ...tls, ...rest]

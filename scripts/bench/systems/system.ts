@@ -8,9 +8,9 @@ export interface StartOptions {
   readonly nodes: number
   /** A client port and a peer port for each node, and then etcd's TLS ports. By default the kernel chooses them. */
   readonly ports?: readonly number[]
-  /** With these, each node also serves TLS at its `tlsUrl`. */
+  /** With these, each node also serves TLS at its `tlsUrl`, and advertises that. */
   readonly certificates?: DevCertificates | undefined
-  /** For Quorate: additional command-line arguments for each node. */
+  /** Additional command-line arguments for each node. */
   readonly flags?: readonly string[]
   /** The executable of a different Quorate build. */
   readonly bin?: string

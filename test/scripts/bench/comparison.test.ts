@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { LoadResult } from '../../../scripts/bench/load/load-result.ts'
 import { Results } from '../../../scripts/bench/parts/comparison/results.ts'
-import { Comparison } from '../../../scripts/bench/parts/comparison/rounds.ts'
+import { Comparison, warmUpOperations, warmUpSeconds } from '../../../scripts/bench/parts/comparison/rounds.ts'
 import { Testbed, type Subject, type Trial } from '../../../scripts/bench/parts/comparison/testbed.ts'
 import type { BenchContext } from '../../../scripts/bench/parts/part.ts'
 import type { RunningSystem, System } from '../../../scripts/bench/systems/system.ts'
@@ -16,6 +16,8 @@ vi.mock('../../../scripts/bench/measure.ts', () => ({
   cpuMicros: () => cpu.micros,
   mainThreadMicros: () => cpu.micros / 2,
 }))
+
+const WARM_UP_OPERATIONS = 100
 
 const resultOf = (perSecond: number, errors = 0): LoadResult => ({
   operations: perSecond,
@@ -46,17 +48,17 @@ const trialOf = (subject: Subject, results: LoadResult[], log: string[] = []): T
     cpu.micros += 5_000
     await onStart?.()
     cpu.micros += 10_000
-    return onStart === undefined ? resultOf(1) : results.shift()!
+    return onStart === undefined ? resultOf(WARM_UP_OPERATIONS) : results.shift()!
   },
 })
 
 async function compare(rounds: number, ...rows: Trial[][]): Promise<Comparison> {
-  const context = { rounds, seconds: 2, hasWrk: true, progress: () => {} } as unknown as BenchContext
+  const context = { rounds, seconds: 2, warmUpFactor: 1, hasWrk: true, progress: () => {} } as unknown as BenchContext
   const testbed = new Testbed(context, { keys: 1, valueBytes: 1 })
   onTestFinished(() => testbed.stop())
   const comparison = new Comparison(context, 'test', testbed)
   const workloads = rows.map((trials, at) => ({ name: `row ${at + 1}`, trials }))
-  await comparison.run(workloads, { warmUpSeconds: 5, hasLeadIn: true })
+  await comparison.run(workloads, { warmUp: { operations: WARM_UP_OPERATIONS, perSecond: 1 }, hasLeadIn: true })
   return comparison
 }
 
@@ -67,15 +69,50 @@ test('a shared trial is warmed up for each row and measured once per round', asy
   const [http, grpc, etcd] = ['http', 'grpc', 'etcd'].map((name) => trialOf(subjectOf(name), rates(1, 1), log))
   await compare(2, [http!, etcd!], [grpc!, etcd!])
   expect(log.join(', ')).toBe(
-    'warm http 5, warm etcd 5, warm grpc 5, warm etcd 5, http 2, etcd 2, grpc 2, grpc 2, etcd 2, http 2',
+    'warm http 2, warm etcd 2, warm grpc 2, warm etcd 2, http 2, etcd 2, grpc 2, grpc 2, etcd 2, http 2',
   )
+})
+
+test('each store is warmed up until it has done the same number of operations, however slow it is', async () => {
+  const passes = new Map<number, number>()
+  const trials = [100, 99, 10, 0].map((rate): Trial => {
+    const measured = trialOf(subjectOf(`rate ${rate}`), rates(1))
+    const drive = async (pass) => {
+      if (pass.onStart !== undefined) return measured.drive(pass)
+      passes.set(rate, (passes.get(rate) ?? 0) + 1)
+      return resultOf(rate)
+    }
+    return { ...measured, drive }
+  })
+  const { failures } = (await compare(1, trials)).summary()
+  expect([...passes.values()]).toEqual([1, 2, 10, 1])
+  expect(failures).toEqual([expect.stringMatching(/^warm-up of row 1, rate 0, .*no operation completed/)])
+})
+
+test('the factor scales the warm-up and its budget', () => {
+  const [context, warmUp] = [{ warmUpFactor: 0.1, seconds: 2 } as BenchContext, { operations: 995, perSecond: 20 }]
+  expect([warmUpOperations(context, warmUp), warmUpSeconds(context, warmUp)]).toEqual([100, 6])
+})
+
+test('a cold trial has no warm-up, and a new cluster for each measurement, even for a repeated one', async () => {
+  const log: string[] = []
+  const results = [resultOf(900, 1), ...rates(10, 30)]
+  const cold: Trial = {
+    ...trialOf(subjectOf('shared'), [], log),
+    onNewCluster: (measure) => measure(trialOf(subjectOf(`new${log.length}`), results, log)),
+  }
+  const context = { rounds: 2, seconds: 2, warmUpFactor: 1, progress: () => {} } as unknown as BenchContext
+  const comparison = new Comparison(context, 'test', { subjects: [] } as unknown as Testbed)
+  await comparison.run([{ name: '', trials: [cold] }], { warmUp: { operations: 0, perSecond: 1 }, hasLeadIn: true })
+  expect(log).toEqual(['new0 2', 'new1 2', 'new2 2'])
+  expect(new Results(comparison.samples).summary(cold)?.median).toBe(20)
 })
 
 test('a table divides the printed medians, and a paired ratio is taken within each round', async () => {
   const trials = [trialOf(subjectOf('a'), rates(200, 30, 5_000)), trialOf(subjectOf('b'), rates(100, 10, 2_000))]
   const results = new Results((await compare(3, trials)).samples)
   const [row] = results.rateTable('', ['a', 'b'], [{ name: 'PUT', trials }]).rows
-  expect(row).toEqual(['PUT', '200 (30 to 5,000)', '50', '100 (10 to 2,000)', '100', '2.00'])
+  expect(row).toEqual(['PUT', '200 (30 to 5,000)', '50', '100 (10 to 2,000)', '100', '2.0'])
   expect(results.ratio(trials[0], trials[1])).toMatchObject({ median: 2.5, min: 2, max: 3 })
   expect(results.ratio(trials[0], undefined)).toBeUndefined()
 })
@@ -84,7 +121,7 @@ test('the baseline table compares the first trial with the third', async () => {
   const trials = [300, 10, 200].map((rate) => trialOf(subjectOf('a'), rates(rate)))
   const results = new Results((await compare(1, trials)).samples)
   const [table] = results.baselineTables({ name: 'Old' } as System, [{ name: 'PUT', trials }])
-  expect(table!.rows).toEqual([['PUT', '200', '50', '25', '1.50']])
+  expect(table!.rows).toEqual([['PUT', '200', '50', '25', '1.5']])
   expect(results.baselineTables(undefined, [{ name: 'PUT', trials }])).toEqual([])
 })
 

@@ -23,8 +23,17 @@ test('mirrors that never had the change are counted instead of timed', () => {
   }
   const cells = (unhealthy) =>
     trialTable([{ store: 'etcd', clients: 2_000, fault: 'Kill', outcome: { ...outcome, unhealthy } }]).rows[0]
-  expect(cells(0)).toEqual(['etcd', '2,000', 'Kill', 'held', '0.6', '0', '2.0', '3.0', '4.0'])
+  expect(cells(0)).toEqual(['etcd', '2,000', 'Kill', 'held', '0.6', '0', '2.0', '3.0', '4.0', ''])
   expect(cells(30).slice(3, 7)).toEqual(['failed', '0.6', '0', '30 not recovered'])
+})
+
+test('handshakes are divided by the number of clients, and every row has all columns', () => {
+  const cpu = { servers: 0, clients: 0 }
+  const observed = { kind: 'observed', expired: 0, unhealthy: 0, faultMs: 0, mirrorsMaxMs: 0, cpu, handshakes: 11_000 }
+  const { head, rows } = trialTable(
+    [observed, { kind: 'out of time' }].map((outcome) => ({ store: '', clients: 2_000, fault: '', outcome })),
+  )
+  expect(rows.map((row) => row[head.indexOf('Handshakes per client')])).toEqual(['5.5', ''])
 })
 
 // The benchmark reads /proc.

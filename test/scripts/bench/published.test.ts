@@ -10,13 +10,17 @@ test.each(Object.keys(files))('%s matches the results', (path) => {
   expect(committed, 'run "npx tsx scripts/bench/publish/index.ts"').toBe(files[path])
 })
 
-test('a ratio in the README is the quotient of the printed medians', () => {
-  const table = { title: '', head: ['', 'Quorate', 'etcd, npm client'], rows: [['Locks', '1,200 (9 to 1,300)', '800']] }
+test('a ratio in the README is the one on the page', () => {
+  const table = {
+    title: '',
+    head: ['', 'Quorate', 'etcd, npm client', 'Ratio'],
+    rows: [['Locks', '1,200 (9 to 1,300)', '800', '1.5']],
+  }
   const results = [
     { part: 'workloads', tookSeconds: 1, result: { title: '', tables: [table], notes: [], raw: undefined } },
   ]
   expect(publishedFiles({ ...readResults(), results })['README.md']).toContain(
-    '| Locks | 1,200 | 800 | 1.50 | not measured |  |',
+    '| Locks | 1,200 | 800 | 1.5 | not measured |  |',
   )
 })
 

@@ -15,8 +15,8 @@ const nine = pointOf([30, 10, 10, 36, 10, 10, 30, 10, 10], [0, 300_000, 0, 0, 0,
 
 test('the machine that spends the most on writes determines the capacity', () => {
   expect(scalingTable([three, nine]).rows).toEqual([
-    ['3', '1', '2,000', '0.40', '150', '90', '1.00'],
-    ['9', '3', '2,000', '0.61', '156', '36', '2.50'],
+    ['3', '1', '2,000', '0.40', '150', '90', '1.0'],
+    ['9', '3', '2,000', '0.61', '156', '36', '2.5'],
   ])
 })
 

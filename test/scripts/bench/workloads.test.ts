@@ -70,11 +70,11 @@ test("each table has both of etcd's clients and the baseline", () => {
   }
   const tables = workloadTables(new Results(samples), [row, { ...row, name: 'Idle', scenario: 'idle' }], 'Old')
   expect(tables.map(({ rows }) => rows[0])).toEqual([
-    ['Lock', '400', '100', '4.00', '200', '2.00', '100', '4.00'],
+    ['Lock', '400', '100', '4.0', '200', '2.0', '100', '4.0'],
     ['Lock', '1.0', '4.0', '0.25', '8.0', '0.13', '2.0', '0.50'],
     ['Lock', '1.00', '4.00', '0.25', '8.00', '0.13', '2.00', '0.50'],
-    ['Lock', '50', '100', '0.50', '200', '0.25', '25', '2.00'],
-    ['Lock', '60', '90', '0.67', '30', '2.00', '60', '1.00'],
+    ['Lock', '50', '100', '0.50', '200', '0.25', '25', '2.0'],
+    ['Lock', '60', '90', '0.67', '30', '2.0', '60', '1.0'],
   ])
   expect(tables.map(({ head, rows }) => [head.length, rows.length]).join(' ')).toBe('8,1 8,2 8,1 8,2 8,2')
 })

@@ -25,7 +25,7 @@ interface Hosted {
 const STARTING_MAX = 10
 
 const hosted: Hosted[] = []
-const groups = pinKeyExchange()
+const handshakes = pinKeyExchange()
 
 async function addMember(start: StartMember, { registrationPrefix, versionKey }: FleetHostOptions): Promise<void> {
   const arrivalsMs: number[] = []
@@ -45,12 +45,16 @@ const commands = {
       while (hosted.length < options.clients) await addMember(start, options)
     }
     await Promise.all(Array.from({ length: STARTING_MAX }, starter))
-    return [...groups]
+    return [...handshakes.groups]
   },
 
   /** Counts the clients that lack this version, or that report a problem with their mirror or their registration. */
   unhealthy: (version: number): number =>
     hosted.filter(({ member, arrivalsMs }) => arrivalsMs.length <= version || !member.isHealthy()).length,
+
+  /** Counts the TLS handshakes that the clients completed in this period. */
+  handshakes: ({ fromMs, toMs }: Readonly<Record<'fromMs' | 'toMs', number>>): number =>
+    handshakes.timesMs.filter((atMs) => atMs >= fromMs && atMs <= toMs).length,
 
   /** Returns the arrival times of a version, for the mirrors that have it. */
   arrivalsMs: (version: number): number[] => hosted.flatMap(({ arrivalsMs }) => arrivalsMs[version] ?? []),

@@ -1,5 +1,5 @@
 // Medians, ratios and tables of a comparison.
-import { micros, quotientCell, rangeCell, twoPlaces, whole } from '../../format.ts'
+import { micros, quotientCell, rangeCell, ratio, whole } from '../../format.ts'
 import { summarize, type Summary } from '../../statistics.ts'
 import type { System } from '../../systems/system.ts'
 import type { Table } from '../part.ts'
@@ -76,7 +76,7 @@ export class Results {
       rangeCell(this.summary(old), whole),
       this.cpuCell(old, ({ serverCpu }) => serverCpu),
       this.cpuCell(old, mainThreadCpu),
-      rangeCell(this.ratio(ours, old), twoPlaces),
+      rangeCell(this.ratio(ours, old), ratio),
     ])
     return [{ title: 'Baseline', head, rows }]
   }

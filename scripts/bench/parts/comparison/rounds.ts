@@ -1,4 +1,5 @@
 // Warms up the trials of a comparison, checks linearizability under each load, and measures them in alternating rounds.
+import { whole } from '../../format.ts'
 import { checkBeside } from '../../history.ts'
 import { assertClean, type LoadResult } from '../../load/load-result.ts'
 import { cpuMicros, mainThreadMicros } from '../../measure.ts'
@@ -26,9 +27,23 @@ export interface Sample {
 
 export type Samples = ReadonlyMap<Trial, readonly Sample[]>
 
+/** A count instead of a time, because V8 optimizes a function after a number of calls, however slowly they arrive. */
+export interface WarmUp {
+  /** The minimum for each workload and store. */
+  readonly operations: number
+  /** The typical rate on two cores, for the budget. */
+  readonly perSecond: number
+}
+
+export const warmUpOperations = ({ warmUpFactor }: BenchContext, { operations }: WarmUp): number =>
+  Math.ceil(warmUpFactor * operations)
+
+/** Estimates the warm-up of one trial. It consists of whole passes, so it exceeds the count by half of one. */
+export const warmUpSeconds = (context: BenchContext, warmUp: WarmUp): number =>
+  warmUpOperations(context, warmUp) / warmUp.perSecond + context.seconds / 2
+
 export interface RoundOptions {
-  /** For each workload and store. */
-  readonly warmUpSeconds: number
+  readonly warmUp: WarmUp
   /** Whether a short unmeasured run precedes each measurement. */
   readonly hasLeadIn: boolean
   /** Whether the load leaves background work that must finish before the next cluster is measured. */
@@ -43,6 +58,8 @@ interface Turn {
 
 /** The pause of the clients that record a history, which keeps their share of the load small. */
 const HISTORY_PAUSE_MS = 10
+/** Those clients slow a warm-up down, so they run only during its first passes. */
+const CHECKED_PASSES = 3
 const SETTLE_MS_MAX = 3_000
 
 export class Comparison {
@@ -65,22 +82,19 @@ export class Comparison {
    * A trial that several workloads share is warmed up once for each, so every store gets the same warm-up. Every other
    * round runs in reverse order, which cancels a steady drift of the machine's speed.
    */
-  async run(
-    workloads: readonly Workload[],
-    { warmUpSeconds, hasLeadIn, settles = false }: RoundOptions,
-  ): Promise<void> {
+  async run(workloads: readonly Workload[], { warmUp, hasLeadIn, settles = false }: RoundOptions): Promise<void> {
     const trials = new Set<Trial>()
+    const operations = warmUpOperations(this.#context, warmUp)
     const settle = async ({ subject }: Trial): Promise<void> => {
       if (settles) await waitUntilIdle(subject.system, SETTLE_MS_MAX)
     }
     for (const { name, trials: row } of workloads) {
-      this.#context.progress(`warming up: ${name}`)
       for (const trial of row.filter((candidate) => candidate !== undefined)) {
         const label = `${name}, ${trial.subject.name}, ${trial.generator}`
         this.#labels.set(trial, label)
         trials.add(trial)
-        const seconds = trial.isCompiled === true ? this.#context.seconds : warmUpSeconds
-        await this.attempts.make(`warm-up of ${label}`, () => this.#warmUp(trial, label, seconds))
+        if (operations === 0) continue
+        await this.attempts.make(`warm-up of ${label}`, () => this.#warmUp(trial, label, operations))
         await settle(trial)
       }
     }
@@ -118,19 +132,30 @@ export class Comparison {
   }
 
   /** Records the history during the warm-up, so that its clients do not affect a measurement. */
-  async #warmUp(trial: Trial, label: string, seconds: number): Promise<void> {
+  async #warmUp(trial: Trial, label: string, count: number): Promise<void> {
     const { name, system, dialect } = trial.subject
     const { urls } = await system.leaderFirst()
-    const load = trial.drive({ urls, seconds, seed: 0, hasLeadIn: false })
-    if (dialect === undefined) return void (await load)
-    const { operations } = await checkBeside(urls, label, load, { dialect, pauseMs: HISTORY_PAUSE_MS })
-    this.#checked.set(name, (this.#checked.get(name) ?? 0) + operations)
+    let done = 0
+    const load = async (passesMax: number): Promise<void> => {
+      for (let pass = 0; pass < passesMax && done < count; pass++) {
+        this.#context.progress(`warming up: ${label}: ${whole(done)} of ${whole(count)}`)
+        const { operations } = await trial.drive({ urls, seconds: this.#context.seconds, seed: 0, hasLeadIn: false })
+        if (operations === 0) throw new Error('no operation completed')
+        done += operations
+      }
+    }
+    if (dialect !== undefined) {
+      const history = await checkBeside(urls, label, load(CHECKED_PASSES), { dialect, pauseMs: HISTORY_PAUSE_MS })
+      this.#checked.set(name, (this.#checked.get(name) ?? 0) + history.operations)
+    }
+    await load(Infinity)
   }
 
   /** An invalid measurement is reported and taken again, once. */
   async #record(trial: Trial, what: string, turn: Turn): Promise<void> {
     const others = this.#testbed.subjects.filter((subject) => subject !== trial.subject)
-    const take = (): Promise<Sample> => measure(trial, others, turn)
+    const take = (): Promise<Sample> =>
+      trial.onNewCluster?.((cold) => measure(cold, this.#testbed.subjects, turn)) ?? measure(trial, others, turn)
     const sample = await take().catch((error: unknown) => {
       this.#discarded.push(`Discarded and measured again: ${what}: ${String(error)}`)
       this.#context.progress(this.#discarded.at(-1)!)

@@ -42,9 +42,9 @@ export interface Trial {
   readonly generator: string
   /** Whether every operation must create a revision. A measurement that creates fewer is invalid. */
   readonly isWrite: boolean
-  /** Whether neither the client nor the store has a JIT compiler, so that the length of a round suffices to warm up. */
-  readonly isCompiled?: boolean
   drive(pass: Pass): Promise<LoadResult>
+  /** If defined, each measurement is taken on a cluster of its own, which exists while `measure` runs. */
+  readonly onNewCluster?: (<T>(measure: (trial: Trial) => Promise<T>) => Promise<T>) | undefined
 }
 
 const ETCD_INSTALL = 'apt-get install etcd-server golang-go golang-etcd-server-dev'

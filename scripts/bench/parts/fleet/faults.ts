@@ -80,6 +80,8 @@ export interface FaultEffect {
   readonly unhealthy: number
   /** From the start of the fault until `OBSERVED_MS_MIN` after its end. */
   readonly cpu: FleetCpu
+  /** The TLS handshakes of all clients in the same period. Undefined without TLS. */
+  readonly handshakes: number | undefined
 }
 
 /** The fleet cannot be used afterwards. */
@@ -90,10 +92,11 @@ export async function observe(fleet: RunningFleet, fault: FleetFault): Promise<F
   const changes = await fault.inject(fleet, nodes)
   const endMs = monotonicMs()
   await fleet.pause(OBSERVED_MS_MIN)
-  const after = fleet.cpuMicros()
+  const [after, observedMs] = [fleet.cpuMicros(), monotonicMs()]
   const unhealthy = await fleet.unhealthyAt(endMs + OBSERVED_MS_MAX)
   let mirrorsMaxMs = 0
   for (const change of changes) mirrorsMaxMs = Math.max(mirrorsMaxMs, ...(await fleet.delaysMs(change)))
+  const handshakes = await fleet.handshakes(startMs, observedMs)
   // Nodes that are still overloaded might not serve the listing.
   if (unhealthy > 0) await fleet.stopClients()
   return {
@@ -102,5 +105,6 @@ export async function observe(fleet: RunningFleet, fault: FleetFault): Promise<F
     mirrorsMaxMs,
     unhealthy,
     cpu: { servers: after.servers - before.servers, clients: after.clients - before.clients },
+    handshakes,
   }
 }

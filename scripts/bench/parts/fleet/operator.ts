@@ -16,7 +16,7 @@ const LIST_TIMEOUT_MS = 10_000
 
 export async function quorateOperator(module: string, endpoints: readonly string[]): Promise<FleetOperator> {
   const { Client }: typeof Published = await import(module)
-  const client = new Client({ endpoints })
+  const client = new Client({ endpoints, followAdvertised: false })
   return {
     put: async (key, value) => (await client.put(key, value)).revision,
     async createRevisions(prefix) {

@@ -43,14 +43,20 @@ export const trialTable = (rows: readonly FleetRow[]): Table => ({
     'Slowest mirror, s',
     "Servers' CPU, s",
     "Clients' CPU, s",
+    'Handshakes per client',
   ],
-  rows: rows.map(({ store, clients, fault, outcome }) => [store, whole(clients), fault, ...outcomeCells(outcome)]),
-  caption: `CPU time covers the duration of the fault and the next ${OBSERVED_MS_MIN / 1_000} s.`,
+  rows: rows.map(({ store, clients, fault, outcome }) => [
+    store,
+    whole(clients),
+    fault,
+    ...outcomeCells(outcome, clients),
+  ]),
+  caption: `CPU time and completed TLS handshakes cover the duration of the fault and the next ${OBSERVED_MS_MIN / 1_000} s.`,
 })
 
-function outcomeCells(outcome: FleetOutcome): string[] {
-  if (outcome.kind !== 'observed') return [outcome.kind, '', '', '', '', '']
-  const { faultMs, expired, unhealthy, mirrorsMaxMs, cpu } = outcome
+function outcomeCells(outcome: FleetOutcome, clients: number): string[] {
+  if (outcome.kind !== 'observed') return [outcome.kind, '', '', '', '', '', '']
+  const { faultMs, expired, unhealthy, mirrorsMaxMs, cpu, handshakes } = outcome
   return [
     hasHeld(outcome) ? 'held' : 'failed',
     onePlace(faultMs / 1_000),
@@ -58,6 +64,7 @@ function outcomeCells(outcome: FleetOutcome): string[] {
     unhealthy > 0 ? `${whole(unhealthy)} not recovered` : onePlace(mirrorsMaxMs / 1_000),
     onePlace(cpu.servers / 1e6),
     onePlace(cpu.clients / 1e6),
+    handshakes === undefined ? '' : onePlace(handshakes / clients),
   ]
 }
 

@@ -127,6 +127,13 @@ export class RunningFleet {
     return arrivals.flat().map((atMs) => atMs - sentAtMs)
   }
 
+  /** Counts the TLS handshakes that the clients completed in this period. Returns undefined without TLS. */
+  async handshakes(fromMs: number, toMs: number): Promise<number | undefined> {
+    if (this.#connection.ca === undefined) return undefined
+    const counts = await Promise.all(this.#hosts.map((host) => host.call('handshakes', { fromMs, toMs }, CALL_MS_MAX)))
+    return counts.reduce((a, b) => a + b)
+  }
+
   /** Counts the registrations that are missing, or that were created again after `revision`. */
   async expiredSince(revision: number): Promise<number> {
     const revisions = await this.#retry(() => this.#operator.createRevisions(REGISTRATIONS))

@@ -1,5 +1,5 @@
 // The tables of the workloads part: one for each quantity, with a column for each client.
-import { micros, onePlace, quotientCell, rangeCell, twoPlaces, whole } from '../../format.ts'
+import { micros, onePlace, quotientCell, rangeCell, ratio, twoPlaces, whole } from '../../format.ts'
 import type { ScenarioName } from '../../load/workloads/scenarios.ts'
 import type { Quantity, Results } from '../comparison/results.ts'
 import type { Trial } from '../comparison/testbed.ts'
@@ -80,6 +80,6 @@ function cellsOf(
     name,
     cell(ours),
     ...[npm, go].flatMap((trial) => [cell(trial), quotientCell(cell(ours), cell(trial))]),
-    ...(baseline === undefined ? [] : [cell(baseline), rangeCell(results.ratio(ours, baseline, quantity), twoPlaces)]),
+    ...(baseline === undefined ? [] : [cell(baseline), rangeCell(results.ratio(ours, baseline, quantity), ratio)]),
   ]
 }

@@ -1,5 +1,6 @@
 // One workload with one client library, as a trial of a comparison. Its generator keeps running between the rounds, so
 // its connections, leases and compiled code are those of a long-running application.
+import { temporaryFolder } from '../../cleanup.ts'
 import { GeneratorProcess } from '../../load/generator-process.ts'
 import type { LoadResult } from '../../load/load-result.ts'
 import { keyName } from '../../load/requests.ts'
@@ -8,6 +9,7 @@ import { KEYS_PER_PREFIX } from '../../load/workloads/scenarios.ts'
 import { TTL_SECONDS } from '../../load/workloads/store-client.ts'
 import { connectedPorts } from '../../measure.ts'
 import { percentile } from '../../statistics.ts'
+import { waitUntilIdle, type System } from '../../systems/system.ts'
 import type { Pass, Subject, Trial } from '../comparison/testbed.ts'
 
 /** The unmeasured run before a measurement reopens connections that were closed while the generator waited. */
@@ -15,6 +17,8 @@ const LEAD_IN_SECONDS = 0.25
 /** A command that takes this much longer than its run has failed, for example because an event never arrived. */
 const OVERRUN_MS_MAX = 20_000
 const OPEN_MS_MAX = 60_000
+/** How long to wait for the work that follows the start of a cluster. */
+const SETTLE_MS_MAX = 5_000
 
 /** Filling is much slower than loading, so a run of first loads has a fixed number of them for each second. */
 export const firstLoadsIn = (seconds: number): number => Math.ceil(10 * seconds)
@@ -25,6 +29,7 @@ const prefixName = (at: number): string => keyName(at * KEYS_PER_PREFIX).slice(0
 /** A client library and the cluster that it drives. */
 export interface Contender {
   readonly subject: Subject
+  readonly store: System
   readonly client: string
   readonly program: readonly [string, readonly string[]]
   readonly library?: OpenOptions['library']
@@ -37,7 +42,6 @@ export class WorkloadTrial implements Trial {
   readonly generator: string
   /** The generator checks its own results. */
   readonly isWrite = false
-  readonly isCompiled: boolean
   readonly #contender: Contender
   readonly #shape: WorkloadShape
   #process: GeneratorProcess<WorkloadCommands> | undefined
@@ -47,7 +51,6 @@ export class WorkloadTrial implements Trial {
   constructor(contender: Contender, shape: WorkloadShape) {
     this.subject = contender.subject
     this.generator = contender.client
-    this.isCompiled = contender.library === undefined
     this.#contender = contender
     this.#shape = shape
   }
@@ -103,6 +106,30 @@ export class WorkloadTrial implements Trial {
       p99Micros: percentile(latenciesMs, 99) * 1_000,
       attempts: result.attempts,
       generatorCpu: result.cpuMicros,
+    }
+  }
+}
+
+/** Takes each measurement with a new cluster and a new generator, whose code has hardly run yet. */
+export class ColdTrial extends WorkloadTrial {
+  readonly #contender: Contender
+  readonly #shape: WorkloadShape
+
+  constructor(contender: Contender, shape: WorkloadShape) {
+    super(contender, shape)
+    this.#contender = contender
+    this.#shape = shape
+  }
+
+  async onNewCluster<T>(measure: (trial: Trial) => Promise<T>): Promise<T> {
+    const system = await this.#contender.store.start(temporaryFolder('cold'), { nodes: 3 })
+    const trial = new WorkloadTrial({ ...this.#contender, subject: { ...this.subject, system } }, this.#shape)
+    try {
+      await waitUntilIdle(system, SETTLE_MS_MAX)
+      return await measure(trial)
+    } finally {
+      await trial.stop()
+      await system.stop()
     }
   }
 }
