@@ -1,6 +1,7 @@
 // Ages each store with the same churn, and then measures its size on disk and the reads that pass over deleted keys.
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { request } from 'undici'
 import { temporaryFolder } from '../cleanup.ts'
 import { mebibytes, onePlace, rangeCell, whole } from '../format.ts'
 import { folderBytes } from '../measure.ts'
@@ -27,6 +28,7 @@ const TRANSACTIONS_PER_SECOND = 100
 const IDLE_MS_MAX = 60_000
 
 const ROWS = {
+  history: ['Revisions in the history', whole],
   directory: ['Data directory of a node, MiB', mebibytes],
   state: ['Its keys and history, without the Raft log, MiB', mebibytes],
   defragmented: ['The same after a manual defragmentation, MiB', mebibytes],
@@ -90,9 +92,11 @@ function tableOf(context: BenchContext, stores: Readonly<Record<string, Samples>
     return [name as string].concat(found.map((values) => rangeCell(values && summarize(values), format)))
   })
   const caption = [
-    `${whole(churn)} transactions also overwrite ${DOCUMENTS.count} documents of ${DOCUMENTS.bytes / 1024} KiB, with ${mebibytes(churn * DOCUMENTS.bytes)} MiB in all, and ${whole(LIVE_KEYS)} jobs and ${whole(LIVE_KEYS)} sessions remain.`,
-    `Both stores keep ${whole(revisionsKept(context))} revisions, which is not the default of either: Quorate has \`--history-revisions\`, and etcd is compacted by its client and has that \`--snapshot-count\`.`,
-    'Quorate also keeps retained versions of deleted keys. Reads use the npm clients, and the files stay in the page cache.',
+    `The ${whole(churn)} transactions also write ${mebibytes(churn * DOCUMENTS.bytes)} MiB to ${DOCUMENTS.count} documents, and leave ${whole(LIVE_KEYS)} jobs and ${whole(LIVE_KEYS)} sessions.`,
+    `Both stores are set to keep ${whole(revisionsKept(context))} revisions, which is not the default of either.`,
+    'Quorate has `--history-revisions`, and also keeps retained versions of deleted keys.',
+    'etcd is compacted by its client, and has the same number as its `--snapshot-count`.',
+    'Reads use the npm clients, and the files stay in the page cache.',
   ]
   return withRatioColumn({
     title: `After ${whole(churn * PER_TRANSACTION.jobs)} jobs and ${whole(churn * PER_TRANSACTION.sessions)} login sessions`,
@@ -136,6 +140,7 @@ class AgedCluster {
 
   async measureAtRest(): Promise<void> {
     for (const node of this.system.nodes) {
+      this.#record('history', await this.#historyLength(node))
       this.#record('directory', folderBytes(node.dataDir))
       this.#record('state', this.#stateBytes(node))
       await this.#withClient(node, async (client) => {
@@ -182,6 +187,17 @@ class AgedCluster {
 
   #timeFirstJob(client: AgingClient): Promise<number> {
     return timeListing(client, QUEUE, [firstJobAfter(this.#context.churn)])
+  }
+
+  /** Shows whether the stores have really kept the same history. */
+  async #historyLength({ url }: RunningNode): Promise<number> {
+    const metrics = await (await request(`${url}/metrics`)).body.text()
+    const [current, oldest] = this.#store.revisionMetrics.map((name) => {
+      const line = new RegExp(`^${name}(?:\\{.*\\})? (.+)$`, 'm').exec(metrics)
+      if (line === null) throw new Error(`${this.name} has no metric ${name}`)
+      return Number(line[1])
+    })
+    return current! - oldest!
   }
 
   #stateBytes({ dataDir }: RunningNode): number {

@@ -33,7 +33,7 @@ export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
   ],
   [
     'get-callers',
-    { name: 'Get, one client with 256 callers', scenario: 'get', clients: 1, callers: 256, ...after(400_000, 10_500) },
+    { name: 'Get, one client with 256 callers', scenario: 'get', clients: 1, callers: 256, ...after(350_000, 10_500) },
   ],
   ['put-clients', { name: 'Put, 64 clients', scenario: 'put', clients: 64, ...after(40_000, 2_400) }],
   ['get-clients', { name: 'Get, 64 clients', scenario: 'get', clients: 64, ...after(60_000, 3_500) }],
@@ -41,11 +41,11 @@ export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
   ['cold-lock', { name: 'A free lock on a cold cluster', scenario: 'lock', clients: 1, ...COLD }],
   [
     'contended-lock',
-    { name: '16 clients take turns at one lock', scenario: 'lock', clients: 16, ...after(5_000, 140) },
+    { name: '16 clients take turns at one lock', scenario: 'lock', clients: 16, ...after(4_000, 140) },
   ],
   [
     'transactions',
-    { name: '8 clients update one key in transactions', scenario: 'counter', clients: 8, ...after(6_000, 180) },
+    { name: '8 clients update one key in transactions', scenario: 'counter', clients: 8, ...after(5_000, 180) },
   ],
   ['fan-out', { name: 'A change reaches 300 clients', scenario: 'fan-out', clients: 300, ...after(300, 40) }],
   ['idle', { name: '300 idle clients with a lease and a watch', scenario: 'idle', clients: 300, ...after(12, 1) }],

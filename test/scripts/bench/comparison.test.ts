@@ -82,7 +82,7 @@ test('each store is warmed up until it has done the same number of operations, h
       passes.set(rate, (passes.get(rate) ?? 0) + 1)
       return resultOf(rate)
     }
-    return { ...measured, drive }
+    return { subject: measured.subject, generator: '', isWrite: false, drive }
   })
   const { failures } = (await compare(1, trials)).summary()
   expect([...passes.values()]).toEqual([1, 2, 10, 1])

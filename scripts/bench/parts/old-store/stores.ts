@@ -22,6 +22,8 @@ export interface AgingStore {
   readonly flags: readonly string[]
   /** The directory with keys and history but no Raft log, relative to the data directory. */
   readonly stateFolder: string
+  /** The names of the metrics for the current revision and the oldest one. */
+  readonly revisionMetrics: readonly [string, string]
   connect(url: string): AgingClient
 }
 
@@ -42,11 +44,17 @@ export async function agingQuorate(system: System, revisions: number): Promise<A
             .commit()
         ).revision
       },
-      list: async (prefix, limit) => (await client.page({ prefix, limit })).entries.map(({ keyText }) => keyText!),
+      list: async (prefix, limit) => (await client.page({ prefix, limit })).entries.map(({ keyText }) => keyText),
       close: () => client.close(),
     }
   }
-  return { system, flags: ['--history-revisions', String(revisions)], stateFolder: 'groups/0/state', connect }
+  return {
+    system,
+    flags: ['--history-revisions', String(revisions)],
+    stateFolder: 'groups/0/state',
+    revisionMetrics: ['quorate_revision', 'quorate_compact_revision'],
+    connect,
+  }
 }
 
 /**
@@ -71,5 +79,11 @@ export function agingEtcd(system: System, module: string, revisions: number): Ag
       close: async () => client.close(),
     }
   }
-  return { system, flags: ['--snapshot-count', String(revisions)], stateFolder: 'member/snap', connect }
+  return {
+    system,
+    flags: ['--snapshot-count', String(revisions)],
+    stateFolder: 'member/snap',
+    revisionMetrics: ['etcd_debugging_mvcc_current_revision', 'etcd_debugging_mvcc_compact_revision'],
+    connect,
+  }
 }
