@@ -51,6 +51,7 @@ if is_wanted simulation; then
   group 'simulation' simulate --seeds 300
   group 'simulation of membership changes' simulate --changes --seeds 50
   group 'simulation of etcd clients' simulate --etcd --seeds 100
+  group 'simulation of bursts' simulate --bursts --seeds 30
   group 'simulation of slow disks and links' simulate --slow --seeds 20
 fi
 wait
