@@ -15,7 +15,7 @@ import type {
   TimeoutNow,
 } from './messages.ts'
 import { winsTieBreak, tickFastElection, yieldToCandidate } from './fast-election.ts'
-import { voterIds, voteResult } from './quorum.ts'
+import { isLearner, voterIds, voteResult } from './quorum.ts'
 import { ACCEPTED, dropped, type StepOutcome } from './ready.ts'
 import type { FastElection, LeaderRole } from './roles.ts'
 import {
@@ -49,6 +49,10 @@ export function isPersistingElection({ role, isVoteDurable }: Core): boolean {
  */
 export function isPromotable(core: Core): boolean {
   if (!core.log.configurations.mayCampaign(core.id, core.log.commitIndex)) return false
+  return isFitToLead(core)
+}
+
+function isFitToLead(core: Core): boolean {
   return core.standing === 'full' && core.pendingSnapshot === undefined && !isWriteOverdue(core)
 }
 
@@ -171,7 +175,19 @@ export function handleRequestPreVote(core: Core, message: RequestPreVote): StepO
     term: isGranted ? message.term : core.term,
     isGranted,
   })
+  if (isBlockingLearner(core, message)) preCampaign(core, undefined)
   return ACCEPTED
+}
+
+/**
+ * A learner that is asked for its vote has missed or overwritten the entry that promotes it. If its log is also newer,
+ * the candidate may be unable to win without it, and may in turn reject every other voter. The learner then campaigns
+ * itself. Its own vote does not count, and it transfers leadership once it has committed an entry (`resignIfLeft`).
+ */
+function isBlockingLearner(core: Core, { term, last }: RequestPreVote): boolean {
+  const { log } = core
+  if (term <= core.term || !isLearner(core.confState, core.id) || !isFitToLead(core)) return false
+  return !log.isUpToDate(last) && log.termAt(last.index) !== last.term
 }
 
 /**

@@ -326,6 +326,56 @@ describe('elections between two configurations (§4.1, §4.2.2)', () => {
     safety.check()
   })
 
+  test.each([
+    ['added', [...THREE, 'n4']],
+    ['replacing a voter', ['n1', 'n2', 'n4']],
+  ])('a learner that has missed its promotion does not block elections with its newer log: %s', (_, voters) => {
+    const { cluster, safety } = clusterOf({ voters: THREE, learners: ['n4'] })
+    cluster.partition(['n2', 'n3', 'n4'])
+    cluster.reconfigure('n1', jointOf(voters, THREE))
+    // n3 elects n2, whose no-op reaches only n4 before n2 crashes.
+    cluster.forget(cluster.raft('n3'))
+    cluster.expire('n2')
+    while (!cluster.raft('n2').isLeader) cluster.deliverAt(0)
+    cluster.partition(['n2', 'n4'])
+    cluster.tick('n2', 2)
+    cluster.settle()
+    cluster.crash('n2')
+    cluster.heal()
+    expect(['n1', 'n3', 'n4'].map((id) => cluster.raft(id).lastEntryId)).toEqual([
+      { term: 1, index: 2 },
+      { term: 1, index: 1 },
+      { term: 2, index: 2 },
+    ])
+
+    // n3 needs the vote of n1, and n1 needs that of n4. Only n4 can win, and it then transfers leadership.
+    for (let tick = 0; tick < 100; tick++) {
+      cluster.tickAll()
+      cluster.settle()
+    }
+    expect(cluster.leaders).toHaveLength(1)
+    const leader = cluster.leaders[0]
+    expect([leader.confState.voters, leader.commitIndex]).toEqual([THREE, leader.lastIndex])
+    expect(cluster.raft('n4').role).toBe('learner')
+    safety.check()
+  })
+
+  test.each([
+    ['is a prefix of its own', { term: 1, index: 1 }, 'learner'],
+    ['is newer', { term: 3, index: 2 }, 'learner'],
+    ['conflicts with its newer one', { term: 1, index: 2 }, 'pre-candidate'],
+  ])('a learner receives a pre-vote request from a node whose log %s', (_, last, role) => {
+    const cluster = new Cluster({ voters: THREE, learners: ['n4'] })
+    cluster.elect('n1')
+    cluster.crash('n1')
+    cluster.elect('n2')
+    const request = { type: 'request-pre-vote', from: 'n1', to: 'n4', term: 4, last }
+    expect(cluster.step(request)).toEqual({ kind: 'dropped', reason: 'leader-alive' })
+    cluster.tick('n4', 20)
+    cluster.step(request)
+    expect(cluster.raft('n4').role).toBe(role)
+  })
+
   test('the vote of a removed member does not count', () => {
     const bench = campaigning(new Bench({ entries: [configuration(1, 1, jointOf(['n1', 'n2', 'n4'], THREE))] }))
     grantPreVote(bench, 'n3')
