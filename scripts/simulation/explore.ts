@@ -1,4 +1,4 @@
-// npm run explore: explores the consensus core exhaustively at a tiny scope (test/raft/exploration).
+// npm run explore: explores a bounded number of states of the consensus core (test/raft/exploration).
 import { spawn } from 'node:child_process'
 import { env, execPath, exit, stderr } from 'node:process'
 import { fileURLToPath } from 'node:url'
@@ -6,7 +6,7 @@ import { parseCommandLine } from '../command-line.ts'
 
 const HELP = `npm run explore -- [--states 1000000]
 
-Tries all orders of events on the consensus core, at a tiny scope, until it has seen this many states. Checks the invariants in each state.
+Tries orders of events, breadth-first, on the consensus core, at a tiny scope, until it has seen this many states. Checks the invariants in each state.
 `
 
 const values = parseCommandLine(HELP, {

@@ -8,7 +8,7 @@ import { SCOPES } from './scopes.ts'
 const statesMax = Number(env['EXPLORE_STATES'] ?? 130_000)
 const isReporting = env['EXPLORE_STATES'] !== undefined
 
-describe('exhaustive exploration', () => {
+describe('state exploration', () => {
   let found = 0
 
   test.each(SCOPES.map((scope, at) => [scope.name, scope, at] as const))(
