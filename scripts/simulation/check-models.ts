@@ -33,6 +33,11 @@ interface Job {
   readonly expected?: ModelProperty
 }
 
+function jobsOf(search: ModelSearch): Job[] {
+  const variants = Object.entries(search.variants).map(([rule, expected]) => ({ search, rule, expected }))
+  return [{ search }, ...variants]
+}
+
 /** Returns the output of a program. Throws if it fails or times out. */
 function run(directory: string, program: string, args: readonly string[]): string {
   const result = spawnSync(program, args, {
@@ -90,10 +95,7 @@ function check({ search, rule, expected }: Job, shouldKeep: boolean): boolean {
 const { only, keep } = parseCommandLine(HELP, {
   options: { only: { type: 'string' }, keep: { type: 'boolean', default: false }, help: { type: 'boolean' } },
 })
-const jobs = SEARCHES.flatMap((search): Job[] => [
-  { search },
-  ...Object.entries(search.variants).map(([rule, expected]) => ({ search, rule, expected })),
-]).filter(({ search, rule }) => only === undefined || only === search.name || only === rule)
+const jobs = SEARCHES.flatMap(jobsOf).filter(({ search, rule }) => only === undefined || only === search.name || only === rule)
 if (jobs.length === 0) {
   stderr.write(`There is no search or variant named "${only}". test/raft/models/searches.ts lists them.\n`)
   exit(2)

@@ -36,7 +36,9 @@ describe('the models', () => {
 
   test('have one variant for every rule', () => {
     const rules = new Set(captures(models, /(?<!#define )(?:rule|selfWithout)\((?!name\b)(\w+)/g))
-    expect(SEARCHES.flatMap(({ variants }) => Object.keys(variants)).sort()).toEqual([...rules].sort())
+    const removed = SEARCHES.flatMap(({ variants }) => Object.keys(variants))
+    expect(new Set(removed)).toEqual(rules)
+    expect(removed).toHaveLength(rules.size)
   })
 
   test('have every search and every variant in their README', () => {

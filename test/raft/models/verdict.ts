@@ -1,4 +1,4 @@
-// Judges the output of pan, the verifier that Spin generates. Its exit code does not show whether a search was complete.
+// Judges the output of pan, the verifier that Spin generates. Its exit code is 0 even for an incomplete search.
 import type { ModelProperty } from './searches.ts'
 
 const INCOMPLETE = /Search not completed|max search depth too small|depth limit|out of memory|MEMLIM|Interrupted/
