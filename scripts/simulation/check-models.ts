@@ -95,7 +95,9 @@ function check({ search, rule, expected }: Job, shouldKeep: boolean): boolean {
 const { only, keep } = parseCommandLine(HELP, {
   options: { only: { type: 'string' }, keep: { type: 'boolean', default: false }, help: { type: 'boolean' } },
 })
-const jobs = SEARCHES.flatMap(jobsOf).filter(({ search, rule }) => only === undefined || only === search.name || only === rule)
+const jobs = SEARCHES.flatMap(jobsOf).filter(
+  ({ search, rule }) => only === undefined || only === search.name || only === rule,
+)
 if (jobs.length === 0) {
   stderr.write(`There is no search or variant named "${only}". test/raft/models/searches.ts lists them.\n`)
   exit(2)

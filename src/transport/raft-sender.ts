@@ -30,7 +30,12 @@ export const usesAppendConnection = ({ type }: Pick<Message, 'type'>): boolean =
 
 type SendQueue = Pick<PeerConnection, 'queuedBytes' | 'send'>
 
-/** Holds appends while their connection opens. On the Raft connection, a backlog would delay heartbeats. */
+/**
+ * Holds appends while their connection opens. On the Raft connection, a backlog would delay heartbeats.
+ *
+ * Held appends may reach a peer that has restarted, so they must be newer than every append that was sent before. An
+ * amnesiac would take the last index in an older one as proof that it has caught up (`regainStanding`).
+ */
 class HeldFrames implements SendQueue {
   readonly frames: OutgoingFrame[] = []
   queuedBytes = 0

@@ -376,6 +376,18 @@ describe('elections between two configurations (§4.1, §4.2.2)', () => {
     expect(cluster.raft('n4').role).toBe(role)
   })
 
+  test.each([
+    ['a complete learner does', {}, 3, 2],
+    ['not if it is an amnesiac', { standing: 'amnesiac' }, 3, 0],
+    ['not if it is stateless', { standing: 'stateless' }, 3, 0],
+    ['not if it was removed', { confState: confOf(['n2', 'n3']) }, 3, 0],
+    ['not for a request that proposes its current term', {}, 2, 0],
+  ])('a node that blocks a candidate campaigns: %s', (_, init, term, requests) => {
+    const bench = new Bench({ entries: logOf(1, 2), confState: confOf(['n2', 'n3'], ['n1']), ...init })
+    bench.step({ type: 'request-pre-vote', term, last: { term: 1, index: 2 } })
+    expect(bench.take('request-pre-vote')).toHaveLength(requests)
+  })
+
   test('the vote of a removed member does not count', () => {
     const bench = campaigning(new Bench({ entries: [configuration(1, 1, jointOf(['n1', 'n2', 'n4'], THREE))] }))
     grantPreVote(bench, 'n3')

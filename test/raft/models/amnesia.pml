@@ -1,19 +1,20 @@
 // Restarts, logs that lose acknowledged entries, and a match index that decreases.
 
-mtype = { amnesiaSurvivesRestart, termSurvivesLoss, reportIsLastIndex, reportIsFromThisBoot }
+mtype = { amnesiaSurvivesRestart, termSurvivesLoss, reportIsLastIndex, reportIsFresh }
 mtype = { matchDecreases, commitNeverDecreases, heartbeatNeedsMatch }
 
 byte losses
 
 // Code: node/driver/recovery.ts recover; transport/raft-sender.ts send
-// No message for an earlier process reaches this one. A leader of the node's term therefore reports at least the last
-// index that it has now, and a leader of a later term at least its no-op.
-inline startProcess() {
+// Every message that reaches this process is newer than all appends that reached earlier ones. A leader of the
+// node's term therefore reports at least the last entry that the node has acknowledged, and a later one its no-op.
+inline startProcess(received) {
   leaveRole(n)
   forgetReads()
   if
-  :: has(amnesiacs, n) && rule(reportIsFromThisBoot) ->
-    reported[n] = (rule(reportIsLastIndex) -> lastOf(term[n]) : acknowledged)
+  :: has(amnesiacs, n) && rule(reportIsFresh) && received / 10 == term[n] ->
+    e = (rule(reportIsLastIndex) || received < acknowledged -> received : acknowledged)
+    reported[n] = (e > reported[n] -> e : reported[n])
   :: else
   fi
 }
@@ -24,15 +25,16 @@ inline restart() {
   d_step {
     has(amnesiacs, n) || reader == n && readId > 0 && reads < READS ->
     if :: !rule(amnesiaSurvivesRestart) -> amnesiacs = amnesiacs & ~only(n) :: else fi
-    startProcess()
+    startProcess(log[n])
   }
 }
 
-// Code: node/driver/recovery.ts recover reconciled
-// The log restarts at the last applied entry, which may be any committed one. The entries after it are lost.
+// Code: node/driver/recovery.ts recover; storage/wal/open-raft-log.ts reconcile
+// The log restarts at the last applied entry, which may be any committed one. The vote file preserves the term.
 inline loseEntries() {
   atomic {
     losses < LOSSES ->
+    choice = log[n]
     do
     :: log[n] > noOp(1) -> log[n] = before(log[n])
     :: holds(acknowledged, log[n]) -> break
@@ -40,7 +42,7 @@ inline loseEntries() {
     d_step {
       losses++; amnesiacs = amnesiacs | only(n)
       if :: !rule(termSurvivesLoss) -> enterTerm(n, log[n] / 10) :: else fi
-      startProcess()
+      startProcess(choice); choice = 0
     }
   }
 }
@@ -93,7 +95,7 @@ inline recordRejection() {
     e = peerPrev
     if :: e == peerMatch && rule(matchDecreases) -> peerMatch = before(e) :: else fi
     peerPrev = (before(e) > peerMatch -> before(e) : peerMatch)
-    check(CatchUp, holds(log[PEER], e) || peerPrev < e)
+    check(ProbeMovesBack, holds(log[PEER], e) || peerPrev < e)
   }
 }
 

@@ -7,6 +7,10 @@
 //   BY_TERM         1 to finish each term before the next one begins (README.md)
 //   WITHOUT         the rule that a variant removes, or 0
 
+#if NODES > 4 || 1 + WRITES + CHANGES > 10
+#error The encoding allows four nodes, and ten entries per term.
+#endif
+
 #define ALL ((1 << NODES) - 1)
 #define rule(name) (WITHOUT != name)
 

@@ -62,6 +62,7 @@ inline mayCampaign(node) {
 }
 
 // Code: raft/election.ts handleRequestPreVote isBlockingLearner
+// This takes every node that is not a voter for a learner. A removed member is never promoted again.
 #define blocks(node, other) (rule(blockingLearnerCampaigns) && has(promotable, other) && \
   isVoter(latestConf[other], node) && log[node] > log[other] && !holds(log[node], log[other]))
 
@@ -75,9 +76,12 @@ inline checkElectability() {
     isStuck = true
     for (c : 0 .. NODES - 1) { isStuck = isStuck && (!has(set, c) || isQuorum(latestConf[c], set, 0)) }
     for (c : 0 .. NODES - 1) {
-      for (v : 0 .. (isStuck && winsAmong(c, set) -> NODES - 1 : -1)) {
-        isStuck = isStuck && !has(promotable, c) && !(has(set, v) && blocks(c, v))
-      }
+      if
+      :: isStuck && winsAmong(c, set) ->
+        isStuck = !has(promotable, c)
+        for (v : 0 .. NODES - 1) { isStuck = isStuck && !(has(set, v) && blocks(c, v)) }
+      :: else
+      fi
     }
     check(Electability, !isStuck)
   }

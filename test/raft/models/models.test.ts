@@ -34,11 +34,12 @@ describe('the models', () => {
     expect(named).toEqual(captures(models, /^inline (\w+)/gm))
   })
 
-  test('have one variant for every rule', () => {
+  test('have a variant for every rule and for every search', () => {
     const rules = new Set(captures(models, /(?<!#define )(?:rule|selfWithout)\((?!name\b)(\w+)/g))
     const removed = SEARCHES.flatMap(({ variants }) => Object.keys(variants))
     expect(new Set(removed)).toEqual(rules)
-    expect(removed).toHaveLength(rules.size)
+    // A search without a variant could pass because its steps are never enabled.
+    expect(SEARCHES.filter(({ variants }) => Object.keys(variants).length === 0)).toEqual([])
   })
 
   test('have every search and every variant in their README', () => {
@@ -70,8 +71,8 @@ ${complete.replace('errors: 0', 'errors: 1')}`
 
   test.each([
     ['a counterexample', violated, undefined, 'assertion violated ReadIndex'],
-    ['another property', violated, 'CatchUp', 'but CatchUp was expected'],
-    ['a variant without a counterexample', complete, 'CatchUp', 'no counterexample'],
+    ['another property', violated, 'ProbeMovesBack', 'but ProbeMovesBack was expected'],
+    ['a variant without a counterexample', complete, 'ProbeMovesBack', 'no counterexample'],
     ['the depth limit', `error: max search depth too small\n${complete}`, undefined, 'incomplete'],
     ['the memory limit', `pan: reached -DMEMLIM bound\n${complete}`, undefined, 'incomplete'],
     ['an early end', `Warning: Search not completed\n${complete}`, undefined, 'incomplete'],

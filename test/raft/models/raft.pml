@@ -5,6 +5,7 @@
 // Comparing two entries of one log compares their indices. Comparing two logs shows which is more up to date.
 //
 // A set of nodes is a bit mask. In every step, `n` is the node that takes it.
+// `rule(name)` is true except in the variant with that name.
 
 mtype = { bothMajorities, ownLogNeedsVoter }
 
@@ -28,7 +29,7 @@ byte amnesiacs, matched[NODES], reported[NODES], peerMatch, peerPrev  // see amn
 
 // Scratch variables and the names of the properties. They are not part of the state.
 hidden byte i, e, isAllowed
-hidden byte ElectionSafety, LeaderCompleteness, ReadIndex, Electability, CatchUp, CommitInLog
+hidden byte ElectionSafety, LeaderCompleteness, ReadIndex, Electability, ProbeMovesBack, CommitInLog
 #define check(property, condition) property = (condition); assert(property)
 
 #define n _pid
@@ -37,6 +38,7 @@ hidden byte ElectionSafety, LeaderCompleteness, ReadIndex, Electability, CatchUp
 
 #define noOp(t) (10 * (t))
 #define lastOf(t) terms[t].last[t]
+// `before(x)` is the entry that precedes x, and `holds(l, x)` is true if the log l contains x.
 #define before(x) ((x) % 10 > 0 -> (x) - 1 : terms[(x) / 10].base)
 #define holds(l, x) ((x) <= (l) && (x) <= terms[(l) / 10].last[(x) / 10])
 
@@ -114,7 +116,8 @@ inline store() {
 }
 
 // Code: raft/acknowledgements.ts handleAppendEntriesResponse maybeCommit
-// Counts the replicas of the next entry of the leader's term, in its latest configuration.
+// Counts the replicas of the next entry of the leader's term, in its latest configuration. The node PEER is a replica
+// only up to its match index (amnesia.pml).
 #define nextCommit (hasCommitInTerm -> current.commit + 1 : noOp(term[n]))
 #define replicas(x) (current.holders[(x) % 10] & ~(PEER > 0 && term[n] == 1 && peerMatch < (x) -> only(PEER) : 0))
 inline advanceCommit() {

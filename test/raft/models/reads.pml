@@ -5,7 +5,7 @@
 
 mtype = { Unsent, Sent, Waiting, InRound, Confirmed }
 mtype = { pairIsQuorum, commitInTermBeforeShortcut, commitInTermBeforeRound, requestIsNotRelayed }
-mtype = { readGetsNewRequest, responseNamesBoot, roundNeedsQuorum }
+mtype = { readGetsNewRequest, responseNamesBoot, roundNeedsQuorum, responseNamesRound, responseIsFromSameTerm }
 
 byte reads, reader
 byte readId    // 0 if this process has not started a read
@@ -58,14 +58,17 @@ inline handleRequest() {
 inline openRound() {
   d_step {
     request.phase == Waiting && isHandler && (hasCommitInTerm || !rule(commitInTermBeforeRound)) ->
-    request.phase = InRound; request.index = current.commit; request.responders = only(n)
+    request.phase = InRound; request.index = current.commit
+    request.responders = (rule(responseNamesRound) || term[n] > 1 -> only(n) : ALL)  // all have responded in term 1
   }
 }
 
-// Code: raft/following.ts handleHeartbeat; raft/acknowledgements.ts recordResponse
+// Code: raft/following.ts handleHeartbeat; raft/acknowledgements.ts recordResponse; raft/terms.ts keepLeaderInOffice
+// A node of a later term may respond too, but with the round 0, which confirms nothing.
 inline respondToRound() {
   d_step {
-    request.phase == InRound && term[n] == request.handledIn && !has(request.responders, n) ->
+    request.phase == InRound && !has(request.responders, n) &&
+    (term[n] == request.handledIn || term[n] > request.handledIn && !rule(responseIsFromSameTerm)) ->
     request.responders = request.responders | only(n)
   }
 }

@@ -5,7 +5,7 @@ export type ModelProperty =
   | 'LeaderCompleteness'
   | 'ReadIndex'
   | 'Electability'
-  | 'CatchUp'
+  | 'ProbeMovesBack'
   | 'CommitInLog'
 
 /** The constants of cluster.pml. Sets of nodes are bit masks. */
@@ -38,6 +38,8 @@ export const SEARCHES: readonly ModelSearch[] = [
       readGetsNewRequest: 'ReadIndex',
       responseNamesBoot: 'ReadIndex',
       commitInTermBeforeRound: 'ReadIndex',
+      responseNamesRound: 'ReadIndex',
+      responseIsFromSameTerm: 'ReadIndex',
     },
   },
   {
@@ -48,7 +50,7 @@ export const SEARCHES: readonly ModelSearch[] = [
   {
     name: 'reads-during-changes',
     scope: { CHANGES: 2, READS: 1 },
-    variants: { roundNeedsQuorum: 'ReadIndex' },
+    variants: { pairIsQuorum: 'ReadIndex', roundNeedsQuorum: 'ReadIndex' },
   },
   {
     name: 'withdrawal',
@@ -77,20 +79,20 @@ export const SEARCHES: readonly ModelSearch[] = [
       amnesiacDoesNotCampaign: 'LeaderCompleteness',
       amnesiaSurvivesRestart: 'LeaderCompleteness',
       reportIsLastIndex: 'LeaderCompleteness',
-      reportIsFromThisBoot: 'LeaderCompleteness',
+      reportIsFresh: 'LeaderCompleteness',
     },
   },
   {
     name: 'amnesia-during-changes',
     scope: { CHANGES: 2, LOSSES: 1, BY_TERM: 1 },
-    variants: {},
+    variants: { reportIsLastIndex: 'LeaderCompleteness' },
   },
   {
     name: 'match-index',
     scope: { WRITES: 1, READS: 1, LOSSES: 1, PEER: 1 },
     variants: {
       termSurvivesLoss: 'LeaderCompleteness',
-      matchDecreases: 'CatchUp',
+      matchDecreases: 'ProbeMovesBack',
       commitNeverDecreases: 'ReadIndex',
       heartbeatNeedsMatch: 'CommitInLog',
     },

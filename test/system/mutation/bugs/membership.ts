@@ -162,6 +162,18 @@ const LEADING: readonly Bug[] = [
     suites: [MEMBERSHIP],
   },
   {
+    id: 'M6b',
+    what: 'a learner never campaigns, although its newer log blocks every voter',
+    patches: [core('election.ts', '  if (isBlockingLearner(core, message)) preCampaign(core, undefined)\n', '')],
+    suites: [MEMBERSHIP],
+  },
+  {
+    id: 'M6c',
+    what: 'an amnesiac learner campaigns if it blocks a candidate',
+    patches: [core('election.ts', ' || !isFitToLead(core)) return false', ') return false')],
+    suites: [MEMBERSHIP],
+  },
+  {
     id: 'M13',
     what: 'only voters of the latest configuration campaign, and the only one has lost its entry',
     patches: [
