@@ -105,7 +105,7 @@ export class Host {
   }
 
   get #nowMs(): number {
-    return 1_000 + (this.#world.nowMs - this.#startMs) * this.#rate
+    return 1_000 + (this.#world.readClock() - this.#startMs) * this.#rate
   }
 
   #timer(callback: () => void): void {

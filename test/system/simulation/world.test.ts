@@ -93,6 +93,17 @@ describe('a process', () => {
     expect(seen).toEqual(['timer', 'input', 'soon'])
   })
 
+  it('fails the seed if it retries until a deadline without ever waiting', async () => {
+    const world = new World()
+    const { clock } = hostOf(world)
+    const deadlineMs = clock.now() + 1
+    const retry = async () => {
+      while (clock.now() < deadlineMs) await Promise.resolve()
+    }
+    await expect(retry()).rejects.toThrow('a loop spins')
+    expect(world.violation?.message).toContain('a loop spins')
+  })
+
   it('has its own clock rate, and its timers never fire early by that clock', async () => {
     for (const ratePerMille of [950, 1_000, 1_050]) {
       const world = new World()

@@ -15,17 +15,33 @@ export class Violation extends Error {
   override readonly name = 'Violation'
 }
 
+/** Several times as many as the largest bursts need at one instant. */
+const CLOCK_READS_MAX = 100_000
+
 export class World {
   readonly trace = new Trace()
   #nowUs = 0
   #order = 0
   #events = 0
+  #clockReads = { atUs: 0, count: 0 }
   #violation: Violation | undefined
   readonly #heap: Planned[] = []
 
   /** Simulated milliseconds since the world began. */
   get nowMs(): number {
     return this.#nowUs / 1_000
+  }
+
+  /**
+   * The time, for the clocks of the code under test. A loop that retries until a deadline without waiting would never
+   * end, because simulated time stands still meanwhile. This fails the seed instead, and throws to end the loop.
+   */
+  readClock(): number {
+    if (this.#clockReads.atUs !== this.#nowUs) this.#clockReads = { atUs: this.#nowUs, count: 0 }
+    if (++this.#clockReads.count <= CLOCK_READS_MAX) return this.nowMs
+    const error = new Violation(`a loop spins: the clock was read ${CLOCK_READS_MAX} times while time stood still`)
+    this.violate(error.stack ?? error.message)
+    throw error
   }
 
   /** Events that have happened. */

@@ -36,7 +36,6 @@ export const ETCD_BUGS: readonly Bug[] = [
       ),
     ],
     ...SIMULATION,
-    narrowedTo: 'an empty range',
   },
   {
     id: 'X4a',

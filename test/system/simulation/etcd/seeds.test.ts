@@ -23,8 +23,3 @@ it("the etcd API keeps etcd's guarantees under faults", async () => {
   const faults = ['partition', 'restart', ...(SEEDS.length > 8 ? ['etcd-watch-compacted'] : [])]
   expect(Object.keys(counts)).toEqual(expect.arrayContaining([...exercised, ...faults]))
 })
-
-// These seeds catch mutation X2b. The test above does not reach them, because seed 11 does not finish under it.
-it.each([21, 22, 23])('seed %i reads an empty range at the current revision', async (seed) => {
-  expectPassed(await runSeed(seed, { isAboutEtcd: true }), '--etcd ')
-})
