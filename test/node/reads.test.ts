@@ -166,6 +166,23 @@ describe('the read path', () => {
     expect(fixture.asked).toEqual([1, 2])
   })
 
+  it.each([1, 4, 100, 5_000])('a read is not confirmed by any of %i rounds that were requested before it', (rounds) => {
+    const inNewTurn = () => {
+      const outcome = fixture.read()
+      fixture.clock.settle()
+      return outcome
+    }
+    const earlier = Array.from({ length: rounds }, inNewTurn)
+    const requested = fixture.asked.splice(0)
+    const last = inNewTurn()
+    fixture.reads.onConfirmed(requested.map((id) => ({ id, index: 0 })))
+    expect(earlier[0].heard).toHaveLength(1)
+    expect(last.heard).toEqual([])
+    fixture.clock.settle()
+    fixture.reads.onConfirmed(fixture.asked.map((id) => ({ id, index: 0 })))
+    expect(last.heard).toHaveLength(1)
+  })
+
   it('a confirmed read waits until its index is applied', () => {
     const outcome = fixture.read()
     fixture.clock.settle()

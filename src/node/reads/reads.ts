@@ -1,6 +1,15 @@
 // The read path of a node. All linearizable reads of one turn share a read index (Raft dissertation, §6.4), which the
 // leader confirms with a round of messages. Each node serves reads from its own state once it has applied that index.
 //
+// A read must never join a round that has already been requested, however many rounds are in flight. The leader may
+// have fixed that round's index before a write that the read has to see:
+//
+//   1. A follower requests round 7, and the leader responds with index 40.
+//   2. While that response is in transit, a write is committed at index 41 and acknowledged to its client.
+//   3. A read arrives at the follower. In round 7, it would be served at index 40 and miss the write.
+//
+// To limit the rounds in flight, keep new reads in `#joining` for longer.
+//
 // Stale reads are served immediately, or as soon as the state reaches the requested revision. Listings, watches and
 // lease reads call `confirm` and then read the state themselves.
 import { overloaded } from '../../api/overload.ts'
@@ -73,6 +82,7 @@ const pendingRead = (
 
 /** The reads that share one read index. */
 interface Round {
+  /** All of them arrived before the round was first requested. `needsRound` in raft/reads.ts also relies on this. */
   readonly reads: readonly PendingRead[]
   readonly askedAtMs: number
   retryAtMs: number
@@ -364,6 +374,7 @@ export class Reads {
     }
   }
 
+  /** Always opens a new round: these reads arrived after all rounds in flight were requested. */
   #ask(reads: readonly PendingRead[]): boolean {
     const id = this.#nextId++
     const askedAtMs = this.#clock.now()
