@@ -102,3 +102,17 @@ describe('a member', () => {
     expect(world.violation?.message).toContain('was told of commitment up to 20')
   })
 })
+
+describe('a read index', () => {
+  it.each([
+    [7, undefined],
+    [6, 'n1 sends read index 6, but 7 was committed before the request'],
+  ])('must include what was committed when it was first requested: index %i', (index, violation) => {
+    const { world, conduct } = watched()
+    const read = { term: 4, id: 1, boot: 1 }
+    conduct.onSend(1, { type: 'read-index', from: B, to: A, ...read }, 0, 7)
+    conduct.onSend(1, { type: 'read-index', from: B, to: A, ...read }, 0, 8)
+    conduct.onSend(0, { type: 'read-index-response', from: A, to: B, ...read, index }, 0, 9)
+    expect(world.violation?.message).toBe(violation)
+  })
+})

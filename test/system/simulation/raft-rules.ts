@@ -1,7 +1,9 @@
 // Checks each member against the messages that its current process has received. A leader needs a majority of votes,
 // and must step down unless a majority responds (§6.2). A follower acknowledges and commits only entries that messages
-// have shown to match the leader's log (§3.5). The observer, in contrast, compares members with each other.
+// have shown to match the leader's log (§3.5). A read index includes all that was committed when it was requested (§6.4).
+// The observer, in contrast, compares members with each other.
 import type { LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
+import type { ReadIndexRequest, ReadIndexResponse } from '../../../src/raft/messages.ts'
 import { votersWithout, type Configuration } from './configurations.ts'
 import type { World } from './world.ts'
 
@@ -38,6 +40,8 @@ export class RaftRules {
   readonly #timeoutMsOf: (node: number) => number
   readonly #configurationOf: (node: number) => Configuration
   readonly #lives: Life[]
+  /** By follower, boot and read id: what was committed when the request was first sent. */
+  readonly #readFloors = new Map<string, LogIndex>()
 
   /** `configurationOf`: the configuration that counts in a member's log. */
   constructor(
@@ -114,6 +118,7 @@ export class RaftRules {
     const life = this.#lives[node]!
     const { type, term } = message
     if (type === 'append-entries' || type === 'heartbeat') this.#checkLeader(node, term, ranMs, committedMax)
+    if (type === 'read-index' || type === 'read-index-response') this.#checkReadIndex(life, message, committedMax)
     if (type !== 'append-entries-response' || message.result.kind !== 'accepted') return
     const { matchIndex } = message.result
     const proven = Math.max(life.proven.get(term) ?? 0, committedMax)
@@ -121,6 +126,15 @@ export class RaftRules {
       this.#world.violate(
         `${life.name} acknowledges ${matchIndex}, but only ${proven} was proved to it in term ${term}`,
       )
+  }
+
+  /** An index that is too low rarely causes a stale read, because the follower has usually applied more by then. */
+  #checkReadIndex({ name }: Life, message: ReadIndexRequest | ReadIndexResponse, committedMax: LogIndex): void {
+    const key = `${message.type === 'read-index' ? message.from : message.to}/${message.boot}/${message.id}`
+    const floor = this.#readFloors.get(key) ?? committedMax
+    if (message.type === 'read-index') this.#readFloors.set(key, floor)
+    else if (message.index < floor)
+      this.#world.violate(`${name} sends read index ${message.index}, but ${floor} was committed before the request`)
   }
 
   onApplied(node: number, index: LogIndex): void {
