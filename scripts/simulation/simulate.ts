@@ -20,6 +20,7 @@ many seeds passed, which ones failed, and how to reproduce a failure.
   --etcd                  run short simulations with etcd API clients
   --slow                  keep disks, links and apply slow, and check that the cluster still works
   --idle                  no clients and one long lease, so that the nodes save the cluster time
+  --bursts                start hundreds of calls at a time, which fills batches, queues and caches
   --nodes 5               number of nodes (default: chosen by the seed)
   --workers 2             number of seeds to run in parallel (default: one per core)
   --check-determinism     run each seed twice and compare the events (default: every 20th seed)
@@ -36,6 +37,7 @@ const values = parseCommandLine(HELP, {
     etcd: { type: 'boolean', default: false },
     slow: { type: 'boolean', default: false },
     idle: { type: 'boolean', default: false },
+    bursts: { type: 'boolean', default: false },
     workers: { type: 'string' },
     trace: { type: 'boolean', default: false },
     'check-determinism': { type: 'boolean', default: false },
@@ -68,6 +70,7 @@ const choice = {
   isAboutEtcd: values.etcd,
   isSlow: values.slow,
   isIdle: values.idle,
+  hasBursts: values.bursts,
 }
 
 function repeat({ seed, isNondeterministic }: SeedResult): string {
@@ -78,6 +81,7 @@ function repeat({ seed, isNondeterministic }: SeedResult): string {
     values.etcd ? '--etcd' : '',
     values.slow ? '--slow' : '',
     values.idle ? '--idle' : '',
+    values.bursts ? '--bursts' : '',
     isNondeterministic ? '--check-determinism' : '--trace',
   ]
   return `npm run simulate -- ${options.filter((option) => option !== '').join(' ')}`

@@ -3,7 +3,7 @@
 import { Client } from '../../../src/client/client.ts'
 import { ClientError } from '../../../src/client/errors/client-error.ts'
 import type { Entry } from '../../../src/client/entries/entry.ts'
-import type { WriteConditions } from '../../../src/client/options/options.ts'
+import type { ClientOptions, WriteConditions } from '../../../src/client/options/options.ts'
 import type { ClientCommand, Condition } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
@@ -17,9 +17,13 @@ export class LibraryClient implements Caller {
   readonly #client: Client
   readonly #cluster: SimulatedCluster
 
-  constructor(cluster: SimulatedCluster, prng: Prng) {
+  constructor(
+    cluster: SimulatedCluster,
+    prng: Prng,
+    client = simulatedClient(cluster, prng, new SimulatedHttp(cluster, prng.fork('http'))),
+  ) {
     this.#cluster = cluster
-    this.#client = simulatedClient(cluster, prng, new SimulatedHttp(cluster, prng.fork('http')))
+    this.#client = client
   }
 
   ask(request: Request, done: (reply: Reply) => void): void {
@@ -85,6 +89,7 @@ export function simulatedClient(
   prng: Prng,
   transport: SimulatedHttp,
   hasSessions?: boolean,
+  overrides: Pick<ClientOptions, 'readFrom' | 'inflightMax' | 'waitingMax'> = {},
 ): Client {
   const { world, names } = cluster
   const clock = {
@@ -100,7 +105,7 @@ export function simulatedClient(
   const sessions = hasSessions ?? prng.chance(1, 2)
   const processName = sessions ? CLIENT_NAMES.withSessions : CLIENT_NAMES.withoutSessions
   return new Client(
-    { endpoints, sessions, readFrom, followAdvertised: false },
+    { endpoints, sessions, readFrom, followAdvertised: false, ...overrides },
     { transport, clock, prng: prng.fork('client'), processName },
   )
 }

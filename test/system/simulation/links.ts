@@ -22,6 +22,7 @@ export class Links {
   readonly #settings: Swarm['network']
   readonly #cut = new Set<string>()
   readonly #clogged = new Map<string, number>()
+  readonly #lagMs = new Map<string, number>()
   /** When the last thing sent this way arrives: what must keep its order does not overtake. */
   readonly #lastArrivalMs = new Map<string, number>()
   /** Quiet: nothing is lost, doubled or much delayed any more. */
@@ -57,12 +58,23 @@ export class Links {
     this.#clogged.set(wayOf(from, to), this.#world.nowMs + ms)
   }
 
+  /** Adds a delay to everything that is sent this way from now on. Healing does not end it. */
+  lag(from: NodeId, to: NodeId, ms: number): void {
+    this.#lagMs.set(wayOf(from, to), ms)
+  }
+
+  /** Slow links without faults deliver Raft messages in order, as TCP does. */
+  get isOrdered(): boolean {
+    return this.isQuiet && (this.slow !== undefined || this.#lagMs.size > 0)
+  }
+
   /** How long something takes that may overtake others. */
   delayMs(from: NodeId, to: NodeId): number {
     const { delayMsMin, delayMsMean } = this.#settings
     const flightMs = this.isQuiet ? drawMs(this.#prng, 0.1, 1) : drawMs(this.#prng, delayMsMin, delayMsMean)
-    const cloggedUntilMs = this.#clogged.get(wayOf(from, to)) ?? 0
-    return flightMs + (this.slow?.delayMs(from, to) ?? 0) + Math.max(0, cloggedUntilMs - this.#world.nowMs)
+    const way = wayOf(from, to)
+    const slowMs = (this.slow?.delayMs(from, to) ?? 0) + (this.#lagMs.get(way) ?? 0)
+    return flightMs + slowMs + Math.max(0, (this.#clogged.get(way) ?? 0) - this.#world.nowMs)
   }
 
   /** How long something takes that arrives in the order of sending. */

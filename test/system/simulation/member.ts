@@ -71,6 +71,8 @@ export class Member {
   hasOldRelease: boolean
   /** It applies no entry before this time. */
   applyHangsUntilMs = 0
+  /** How long each entry takes to apply. */
+  applyMs: number
   node: QuorateNode | undefined
   host: Host | undefined
   readonly #parts: MemberParts
@@ -92,6 +94,7 @@ export class Member {
     const isFoundedNew = swarm.upgrade.isFoundedNew && !this.hasOldRelease
     this.#foundedVersion = isFoundedNew || !this.isFounder ? CLUSTER_VERSION_MAX : 1
     const slow = swarm.slowness?.machines[index]
+    this.applyMs = slow?.applyMs ?? 0
     this.disk = new Disk({ world, situations, slow, settings: swarm.disk, prng: parts.prng.fork(`disk ${index}`) })
   }
 
@@ -231,8 +234,7 @@ export class Member {
       name: this.name,
       isOldRelease: this.hasOldRelease,
       tableBytesMax: swarm.node.tableBytesMax,
-      applyMs: () =>
-        Math.max(0, this.applyHangsUntilMs - world.nowMs) + (swarm.slowness?.machines[this.index]?.applyMs ?? 0),
+      applyMs: () => Math.max(0, this.applyHangsUntilMs - world.nowMs) + this.applyMs,
       onReceiving: () => {
         // The steps of an installation are few; crashes would seldom fall between them by themselves.
         if (this.#isTargeted(1, 6)) this.#doom(30)

@@ -48,6 +48,19 @@ export class Nemesis {
     if (upgrade.raiseEveryMs < NEVER) this.#aimAtRaises()
   }
 
+  /** Injects one fault now. It is of a kind that destroys no data. */
+  strike(): void {
+    this.#prng.pick([
+      () => this.#breakConnection(),
+      () => this.#partition(),
+      () => this.#clog(),
+      () => this.#crash(),
+      () => this.#pause(),
+      () => this.#depose(),
+      () => this.#transfer(),
+    ])()
+  }
+
   /** Injects no further faults. Those in force stay. */
   stop(): void {
     this.#timers.isStopped = true

@@ -72,7 +72,7 @@ export class Oracle {
   readonly #entries = new Map<string, LogEntry>()
   readonly #applications = new Map<string, Application[]>()
   readonly #refused = new Map<string, string>()
-  readonly #changes: (readonly ModelChange[])[] = []
+  readonly #changes: ModelChange[][] = []
   /** The state after each entry, by index. */
   readonly #states: State[] = []
 
@@ -157,18 +157,14 @@ export class Oracle {
   }
 
   #publish(before: ReadonlyMap<string, KeyEntry>, others: ReadonlySet<ModelChange>): void {
-    let { changes } = this.model.state
+    const { changes } = this.model.state
     const last = new Map<string, KeyEntry | undefined>()
     for (const change of changes) {
       const previous = last.has(change.key) ? last.get(change.key) : before.get(change.key)
       if (others.has(change)) this.onOtherChange(change, previous)
       last.set(change.key, change.entry)
     }
-    while (changes.length > 0) {
-      const { revision } = changes[0]!
-      this.#changes[revision] = changes.filter((change) => change.revision === revision)
-      changes = changes.filter((change) => change.revision !== revision)
-    }
+    for (const change of changes) (this.#changes[change.revision] ??= []).push(change)
   }
 
   /** In the order of their making. */

@@ -6,6 +6,7 @@ import { Prng } from '../../../src/lib/prng.ts'
 import { checkHistory } from '../linearizability/checker.ts'
 import { quorateModel } from '../linearizability/models/quorate.ts'
 import { proposeOrder } from '../linearizability/models/quorate-order.ts'
+import { BurstRun, burstScenario } from './bursts/scenario.ts'
 import { membershipScenario } from './membership-faults.ts'
 import { SimulatedCluster } from './cluster.ts'
 import type { Member } from './member.ts'
@@ -88,6 +89,7 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
       await runEtcdClients(cluster, workload, nemesis, prng.fork('etcd clients'))
     } else if (options.isSlow === true) await new SlowRun(cluster, workload, nemesis, prng.fork('slow run')).run()
     else if (options.isIdle === true) await runIdle(cluster, { workload, nemesis }, prng.fork('idle run'))
+    else if (options.hasBursts === true) await new BurstRun(cluster, workload, nemesis, prng.fork('burst run')).run()
     else await runNativeClients(cluster, { workload, nemesis, operators }, prng)
     verdict = checkOperations(cluster, workload)
   } finally {
@@ -117,6 +119,7 @@ function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
   if (choice.isAboutEtcd === true) return etcdScenario(drawn, prng.fork('etcd'), choice.nodes)
   if (choice.isSlow === true) return slowScenario(drawn, prng.fork('slow'), choice.nodes)
   if (choice.isIdle === true) return idleScenario(drawn, choice.nodes)
+  if (choice.hasBursts === true) return burstScenario(drawn, prng.fork('bursts'), choice.nodes)
   return choice.isAboutChanges === true ? membershipScenario(drawn, prng.fork('changes')) : drawn
 }
 

@@ -24,6 +24,9 @@ const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
 /** Seeds in which the nodes save the cluster time. */
 const IDLE = seedsOr(4).filter(() => isWanted(false))
 
+/** Seeds with hundreds of calls in progress. `npm test` runs the first. */
+const BURSTS = seedsOr(12).filter((_, at) => isWanted(at === 0))
+
 describe('a cluster under faults keeps its guarantees', () => {
   for (const seed of SEEDS) {
     it(`seed ${seed}`, async () => expectPassed(await runSeed(seed)))
@@ -32,6 +35,10 @@ describe('a cluster under faults keeps its guarantees', () => {
   for (const seed of CHANGES) {
     it(`seed ${seed} with --changes`, async () =>
       expectPassed(await runSeed(seed, { isAboutChanges: true }), '--changes '))
+  }
+
+  for (const seed of BURSTS) {
+    it(`seed ${seed} with --bursts`, async () => expectPassed(await runSeed(seed, { hasBursts: true }), '--bursts '))
   }
 
   if (IDLE.length > 0)

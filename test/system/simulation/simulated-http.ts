@@ -1,6 +1,7 @@
 // Simulated HTTP between a client and the nodes: requests and responses have latency, and connections are refused or
 // break midway. The production handlers serve every request, through the in-memory server.
 import { decodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
+import { WIRE_LIMITS } from '../../../src/api/limits.ts'
 import {
   TransportError,
   type Transport,
@@ -19,10 +20,18 @@ import type { Member } from './member.ts'
 import { simulatedServer } from './simulated-server.ts'
 import { SimulatedStream } from './simulated-stream.ts'
 
-/** Of 1,000 answers, those that a breaking connection swallows. */
+/** Of 1,000 responses, those that a breaking connection swallows while the links have faults. */
 const BROKEN_PER_MILLE = 5
 
 export class SimulatedHttp implements Transport {
+  /** Replaces BROKEN_PER_MILLE, whether or not the links have faults. */
+  brokenPerMille: number | undefined
+  /** Each request and each response is delayed by up to this much more, so they can overtake each other. */
+  lagMsMax = 0
+  /** Every break, and one in ten of the others, is this much later still. */
+  lateMs = 0
+  /** A proxy rejects larger requests with status 413. */
+  bodyBytesMax = Infinity
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
   readonly #servers = new WeakMap<QuorateNode, MemoryServer>()
@@ -65,7 +74,7 @@ export class SimulatedHttp implements Transport {
   }
 
   send(request: TransportRequest): Promise<TransportResponse> {
-    const { world, links } = this.#cluster
+    const { world, links, situations } = this.#cluster
     const member = this.#memberAt(request.endpoint)
     const host = member?.host
     return new Promise((resolve, reject) => {
@@ -81,23 +90,38 @@ export class SimulatedHttp implements Transport {
         world.after(drawMs(this.#prng, 0.05, 0.5), () => fail('not-sent', 'nobody listens there'))
         return
       }
-      const isBroken = !links.isQuiet && this.#prng.chance(BROKEN_PER_MILLE, 1_000)
+      if ((request.body?.length ?? 0) > this.bodyBytesMax) {
+        situations.met('body-too-large')
+        world.after(this.#delayMs(), () => end(() => resolve({ status: 413, headers: {}, body: Buffer.alloc(0) })))
+        return
+      }
+      const mayBreak = this.brokenPerMille !== undefined || !links.isQuiet
+      const isBroken = mayBreak && this.#prng.chance(this.brokenPerMille ?? BROKEN_PER_MILLE, 1_000)
       const respond = (response: TransportResponse | undefined): void =>
-        void world.after(drawMs(this.#prng, 0.05, 0.5), () =>
+        void world.after(this.#delayMs(isBroken), () =>
           isBroken || response === undefined ? fail('broken', 'the connection broke') : end(() => resolve(response)),
         )
-      world.after(drawMs(this.#prng, 0.05, 0.5), () => {
+      world.after(this.#delayMs(), () => {
         if (host.isAlive) host.input(() => this.#serve(member, host, request, respond))
         else fail('broken', 'the connection was reset')
       })
     })
   }
 
+  #delayMs(isBreak = false): number {
+    const prng = this.#prng
+    const lagMs = this.lagMsMax > 0 ? prng.between(0, this.lagMsMax) : 0
+    const lateMs = this.lateMs > 0 && (isBreak || prng.chance(1, 10)) ? this.lateMs : 0
+    return drawMs(prng, 0.05, 0.5) + lagMs + lateMs
+  }
+
   /** Calls `respond` with undefined if the node aborts the response. */
   #serve(member: Member, host: Host, request: TransportRequest, respond: (response?: TransportResponse) => void): void {
     const { node } = member
     if (node === undefined) return
-    for (const kind of accessesOf(request)) noteDeposed(this.#cluster, member, { kind })
+    const accesses = accessesOf(request)
+    if (accesses.length === WIRE_LIMITS.batchCommandsMax) this.#cluster.situations.met('full-batch')
+    for (const kind of accesses) noteDeposed(this.#cluster, member, { kind })
     let head = { status: 0, headers: {} }
     const chunks: Uint8Array[] = []
     const respondIfAlive = (response?: TransportResponse): void => {

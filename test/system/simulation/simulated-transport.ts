@@ -160,9 +160,7 @@ export class SimulatedTransport implements PeerTransport {
     }
     this.#transmit(connection, payloadOf(message), () => {
       this.#inFlight.set(to, (this.#inFlight.get(to) ?? 0) + 1)
-      // A slow link that has been healed delivers in order, as TCP does.
-      const isOrdered = links.slow !== undefined && links.isQuiet
-      world.after(isOrdered ? links.orderedDelayMs(this.id, to) : links.delayMs(this.id, to), () => {
+      world.after(links.isOrdered ? links.orderedDelayMs(this.id, to) : links.delayMs(this.id, to), () => {
         this.#inFlight.set(to, (this.#inFlight.get(to) ?? 1) - 1)
         arrive()
       })

@@ -151,6 +151,8 @@ export interface SwarmChoice {
   readonly isSlow?: boolean | undefined
   /** A long lease and no clients, so that the nodes save the cluster time. */
   readonly isIdle?: boolean | undefined
+  /** Clients start hundreds of calls without waiting for responses. */
+  readonly hasBursts?: boolean | undefined
 }
 
 export function drawSwarm(prng: Prng, choice: SwarmChoice = {}): Swarm {

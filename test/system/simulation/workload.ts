@@ -70,7 +70,7 @@ export class Workload {
     const { observer, swarm } = cluster
     this.#mix = new CommandMix(prng.fork('mix'), {
       keys: swarm.keys,
-      value: () => this.#value(),
+      value: () => this.value(),
       revision: () => observer.revisionMax,
       version: () => observer.oracle.versions.version,
     })
@@ -90,10 +90,10 @@ export class Workload {
   /** A write that must succeed for the claim to hold; by a client of its own. */
   mustWrite(key: string, timeoutMs: number): { readonly isDone: boolean } {
     const state = { isDone: false }
-    const caller = this.#caller(false)
+    const caller = this.newCaller(false)
     const attempt = (): void => {
       const command = this.#put(key, NO_CONDITION)
-      this.#ask('last', caller, { kind: 'write', command, timeoutMs }, (reply) => {
+      this.ask('last', caller, { kind: 'write', command, timeoutMs }, (reply) => {
         if (reply.kind === 'answered') state.isDone = true
         else this.#cluster.world.after(100, attempt)
       })
@@ -113,7 +113,7 @@ export class Workload {
     const command: KeyWrite = { op: 'delete', key: 'k0', condition: NO_CONDITION, wantsPrevious: false }
     const attempt = (): void => {
       if (!put.isDone) return void this.#cluster.world.after(50, attempt)
-      this.#ask('last', caller, { kind: 'write', command, timeoutMs: 2_000 }, (reply) => {
+      this.ask('last', caller, { kind: 'write', command, timeoutMs: 2_000 }, (reply) => {
         if (reply.kind === 'answered' && reply.output.kind === 'deleted') state.revision = reply.output.revision
         else this.#cluster.world.after(100, attempt)
       })
@@ -132,7 +132,7 @@ export class Workload {
       const name = `burst${++this.#bursts}`
       const command = this.#put(name, NO_CONDITION)
       const request: Request = { kind: 'write', command, timeoutMs: 1_000 }
-      world.after(at, () => this.#ask(name, callerOf(this.#cluster, member), request, () => {}))
+      world.after(at, () => this.ask(name, callerOf(this.#cluster, member), request, () => {}))
     }
   }
 
@@ -142,16 +142,17 @@ export class Workload {
     { key, timeoutMs, bytes }: Access & { bytes?: number },
     done: (reply: Reply) => void,
   ): void {
-    const value = Buffer.concat([this.#value(), Buffer.alloc(bytes ?? 0, '.')])
+    const value = Buffer.concat([this.value(), Buffer.alloc(bytes ?? 0, '.')])
     const command: KeyWrite = { op: 'put', key, value, contentType: '', condition: NO_CONDITION, wantsPrevious: false }
-    this.#ask(key, callerOf(this.#cluster, member), { kind: 'write', command, timeoutMs }, done)
+    this.ask(key, callerOf(this.#cluster, member), { kind: 'write', command, timeoutMs }, done)
   }
 
   readThrough(member: Member, { key, timeoutMs }: Access, done: (reply: Reply) => void): void {
-    this.#ask(key, callerOf(this.#cluster, member), { kind: 'read', key, timeoutMs }, done)
+    this.ask(key, callerOf(this.#cluster, member), { kind: 'read', key, timeoutMs }, done)
   }
 
-  #caller(isLibrary: boolean): Caller {
+  /** A client of the library, or one of the kinds that bypass it. */
+  newCaller(isLibrary: boolean): Caller {
     const prng = this.#prng.fork('caller')
     if (isLibrary) return new LibraryClient(this.#cluster, prng)
     const at = prng.below(5)
@@ -178,7 +179,7 @@ export class Workload {
 
   #newClient(name: string, isLibrary: boolean): void {
     const { world, situations, swarm } = this.#cluster
-    const caller = this.#caller(isLibrary)
+    const caller = this.newCaller(isLibrary)
     let lives = 1
     let isAlive = true
     const next = (): void => {
@@ -190,8 +191,8 @@ export class Workload {
       const then = (): void => {
         if (isAlive) next()
       }
-      if (this.#prng.chance(swarm.load.mixedPercent, 100)) this.#command(`${name}.${lives}`, caller, isLibrary, then)
-      else this.#ask(`${name}.${lives}`, caller, this.#request(), then)
+      if (this.#prng.chance(swarm.load.mixedPercent, 100)) this.command(`${name}.${lives}`, caller, isLibrary, then)
+      else this.ask(`${name}.${lives}`, caller, this.#request(), then)
       if (!this.#prng.chance(swarm.load.deathPerMille, 1_000)) return
       situations.met('client-death')
       isAlive = false
@@ -211,7 +212,8 @@ export class Workload {
     return drawMs(this.#prng, 0.1, thinkMsMean) + Math.max(0, this.#idleUntilMs - world.nowMs)
   }
 
-  #command(client: string, caller: Caller, isLibrary: boolean, then: () => void): void {
+  /** Sends a random command of the mix, and checks its result against the model. */
+  command(client: string, caller: Caller, isLibrary: boolean, then: () => void): void {
     const { world, situations, observer, swarm } = this.#cluster
     const mixed = isLibrary ? this.#mix.simple() : this.#mix.next()
     const { command, isUnique, isAcquired } = mixed
@@ -238,7 +240,8 @@ export class Workload {
     })
   }
 
-  #ask(client: string, caller: Caller, request: Exclude<Request, CommandRequest>, then: (reply: Reply) => void): void {
+  /** Sends a read or a write of one key, and records it in the history. */
+  ask(client: string, caller: Caller, request: Exclude<Request, CommandRequest>, then: (reply: Reply) => void): void {
     const { world, situations, observer } = this.#cluster
     const input: QuorateInput =
       request.kind === 'read' ? { op: 'get', key: request.key } : inputOfCommand(request.command)
@@ -297,6 +300,13 @@ export class Workload {
     const key = `k${prng.below(keys)}`
     const timeoutMs = prng.between(load.timeoutMsMin, load.timeoutMsMax)
     if (prng.chance(load.readPercent, 100)) return { kind: 'read', key, timeoutMs }
+    return this.writeRequest(key, timeoutMs)
+  }
+
+  /** A random put or delete, which may have a condition. */
+  writeRequest(key: string, timeoutMs: number): Extract<Request, { kind: 'write' }> {
+    const { load } = this.#cluster.swarm
+    const prng = this.#prng
     const condition = prng.chance(load.conditionPercent, 100) ? this.#condition(key) : NO_CONDITION
     if (!prng.chance(load.deletePercent, 100)) return { kind: 'write', command: this.#put(key, condition), timeoutMs }
     // "Delete if absent" is no request that the client library can make.
@@ -314,11 +324,11 @@ export class Workload {
 
   #put(key: string, condition: Condition): KeyWrite {
     const wantsPrevious = this.#prng.chance(1, 4)
-    return { op: 'put', key, value: this.#value(), contentType: '', condition, wantsPrevious }
+    return { op: 'put', key, value: this.value(), contentType: '', condition, wantsPrevious }
   }
 
   /** No other value is the same. */
-  #value(): Uint8Array {
+  value(): Uint8Array {
     const { valueBytesMax } = this.#cluster.swarm.load
     const padding = this.#prng.chance(1, 8) ? valueBytesMax : Math.floor(valueBytesMax / 8)
     return Buffer.from(`v${++this.#values}${'.'.repeat(padding)}`)

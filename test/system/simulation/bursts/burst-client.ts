@@ -1,0 +1,147 @@
+// A client of the library that many calls share. It makes the calls that the register history cannot describe, and
+// checks their results against the model: reads of several keys, of the past and of stale state, and transactions.
+import type { KeyEntry } from '../../../../src/api/command-results.ts'
+import type { Client } from '../../../../src/client/client.ts'
+import type { Entry } from '../../../../src/client/entries/entry.ts'
+import { ClientError } from '../../../../src/client/errors/client-error.ts'
+import { op } from '../../../../src/client/transactions/txn-steps.ts'
+import type { Prng } from '../../../../src/lib/prng.ts'
+import type { Entries } from '../../../kv/model-state.ts'
+import { valueText } from '../../linearizability/models/quorate-types.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+import { LibraryClient, simulatedClient } from '../library-client.ts'
+import type { SimulatedHttp } from '../simulated-http.ts'
+import type { Caller, Workload } from '../workload.ts'
+import type { Wave } from './wave.ts'
+
+export type LibraryCall = 'getMany' | 'transaction' | 'list' | 'count' | 'past get' | 'stale get' | 'txn'
+
+interface BurstClientOptions {
+  readonly name: string
+  readonly http: SimulatedHttp
+  readonly hasSessions: boolean
+  readonly readFrom: 'leader' | 'any'
+}
+
+interface BurstCall {
+  readonly wave: Wave
+  /** Draws a key. */
+  readonly key: () => string
+  readonly timeoutMs: number
+}
+
+/** Tells whether a state of the store explains the result of a read. */
+type Explains = (state: Entries) => boolean
+
+const PAST_REVISIONS_MAX = 50
+
+export class BurstClient {
+  readonly name: string
+  readonly hasSessions: boolean
+  /** Sends the requests of the basic workload through this client. */
+  readonly caller: Caller
+  readonly #cluster: SimulatedCluster
+  readonly #workload: Workload
+  readonly #prng: Prng
+  readonly #client: Client
+
+  constructor(
+    cluster: SimulatedCluster,
+    workload: Workload,
+    prng: Prng,
+    { name, http, hasSessions, readFrom }: BurstClientOptions,
+  ) {
+    this.name = name
+    this.hasSessions = hasSessions
+    this.#cluster = cluster
+    this.#workload = workload
+    this.#prng = prng
+    const limits = prng.chance(1, 4) ? { inflightMax: 100, waitingMax: 100_000 } : {}
+    this.#client = simulatedClient(cluster, prng, http, hasSessions, { readFrom, ...limits })
+    this.caller = new LibraryClient(cluster, prng, this.#client)
+  }
+
+  /** Resolves with the error code if the call fails. */
+  async call(kind: LibraryCall, call: BurstCall): Promise<string | undefined> {
+    const { world, observer, situations } = this.#cluster
+    const floor = observer.revisionMax
+    try {
+      if (kind === 'txn') await this.#txn(call)
+      else if (kind === 'past get' || kind === 'stale get') await this.#getAt(kind, call)
+      else {
+        const explains = await this.#snapshot(kind, call)
+        this.#expectState(kind, floor, observer.revisionMax, explains)
+        situations.met('snapshot-read')
+      }
+      world.note('reply', this.name, kind)
+      return undefined
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error
+      world.note('reply', this.name, kind, error.code)
+      if (kind === 'txn' && !this.hasSessions && error.outcome === 'unknown') return undefined
+      const mayBeCompacted = observer.oracle.model.compactRevision > floor - PAST_REVISIONS_MAX
+      return error.code === 'COMPACTED' && mayBeCompacted ? undefined : error.code
+    }
+  }
+
+  async #snapshot(
+    kind: 'getMany' | 'transaction' | 'list' | 'count',
+    { key, timeoutMs }: BurstCall,
+  ): Promise<Explains> {
+    const client = this.#client
+    if (kind === 'getMany' || kind === 'transaction') {
+      const keys = Array.from({ length: this.#prng.pick([2, 12, 12, 100]) }, key)
+      const entries = await (kind === 'getMany'
+        ? client.getMany(keys, { timeoutMs })
+        : client.transaction((tx) => Promise.all(keys.map((each) => tx.get(each))), { timeoutMs }))
+      return (state) => keys.every((each, at) => isSame(entries[at], state.get(each)))
+    }
+    const prefix = key().slice(0, this.#prng.between(1, 2))
+    const keysIn = (state: Entries): string[] => [...state.keys()].filter((each) => each.startsWith(prefix))
+    if (kind === 'count') {
+      const count = await client.count(prefix, { timeoutMs })
+      return (state) => keysIn(state).length === count
+    }
+    const listed: Entry[] = []
+    for await (const entry of client.list(prefix, { timeoutMs, pageSize: this.#prng.pick([40, 1_000]) }))
+      listed.push(entry)
+    return (state) =>
+      listed.every((entry) => isSame(entry, state.get(entry.key))) &&
+      listed.map((entry) => entry.key).join() === keysIn(state).sort().join()
+  }
+
+  async #getAt(kind: 'past get' | 'stale get', { key: anyKey, timeoutMs }: BurstCall): Promise<void> {
+    const { observer } = this.#cluster
+    const key = anyKey()
+    const isPast = kind === 'past get'
+    const revision = Math.max(1, observer.revisionMax - (isPast ? this.#prng.below(PAST_REVISIONS_MAX) : 0))
+    const options = isPast ? { revision } : ({ consistency: 'stale', minRevision: revision } as const)
+    const entry = await this.#client.get(key, { ...options, timeoutMs })
+    this.#expectState(kind, revision, isPast ? revision : observer.revisionMax, (state) =>
+      isSame(entry, state.get(key)),
+    )
+  }
+
+  async #txn({ wave, key, timeoutMs }: BurstCall): Promise<void> {
+    const values = new Map(Array.from({ length: 3 }, () => [key(), this.#workload.value()]))
+    const write = this.hasSessions ? wave.order(this.name, [...values.keys()]) : undefined
+    const puts = [...values].map(([each, value]) => op.put(each, value))
+    const { revision } = await this.#client
+      .txn()
+      .then(...puts)
+      .commit({ timeoutMs })
+    if (write !== undefined) write.revision = revision
+    for (const value of values.values()) this.#cluster.observer.onAcknowledged(valueText(value), revision)
+  }
+
+  #expectState(kind: LibraryCall, first: number, last: number, explains: Explains): void {
+    const { world, observer } = this.#cluster
+    for (let revision = first; revision <= last; revision++) if (explains(observer.oracle.model.at(revision))) return
+    world.violate(`the result of a ${kind} by ${this.name} matches no revision from ${first} to ${last}`)
+  }
+}
+
+const isSame = (found: Entry | undefined, stored: KeyEntry | undefined): boolean =>
+  found === undefined || stored === undefined
+    ? found === stored
+    : found.revision === stored.modRevision && Buffer.compare(found.value, stored.value) === 0

@@ -1,0 +1,156 @@
+// Runs bursts: calls that start in one turn, or in many consecutive turns, without waiting for responses.
+import { NO_CONDITION } from '../../../../src/api/commands.ts'
+import type { Prng } from '../../../../src/lib/prng.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+import { callerOf } from '../direct-client.ts'
+import type { SimulatedHttp } from '../simulated-http.ts'
+import type { Caller, Reply, Request, Workload } from '../workload.ts'
+import { BurstClient } from './burst-client.ts'
+import { SOME_KEYS, WIDE_KEYS, type BurstPlan, type CallKind, type SenderName } from './plans.ts'
+import type { OrderedWrite, Wave } from './wave.ts'
+
+const LARGE_BYTES_MAX = 400_000
+const LARGE_KEYS = 3
+/** The writes that run beside the bursts of a wave, so that there is always something for a stale read to miss. */
+const STEADY_WRITES = 12
+
+interface Sender {
+  readonly name: string
+  readonly caller: () => Caller
+  readonly client?: BurstClient
+}
+
+interface Burst {
+  readonly wave: Wave
+  readonly sender: Sender
+  readonly key: () => string
+}
+
+export class Bursts {
+  readonly #cluster: SimulatedCluster
+  readonly #workload: Workload
+  readonly #prng: Prng
+  readonly #clients: readonly [BurstClient, BurstClient]
+
+  constructor(cluster: SimulatedCluster, workload: Workload, http: SimulatedHttp, prng: Prng) {
+    this.#cluster = cluster
+    this.#workload = workload
+    this.#prng = prng
+    const client = (name: string, readFrom: 'leader' | 'any', hasSessions: boolean): BurstClient =>
+      new BurstClient(cluster, workload, prng.fork(name), { name, http, readFrom, hasSessions })
+    this.#clients = [client('b1', 'leader', true), client('b2', 'any', prng.chance(3, 4))]
+  }
+
+  start(wave: Wave, plans: readonly BurstPlan[]): void {
+    for (const plan of plans) this.#burst(wave, plan)
+    const steady = { wave, sender: this.#sender('leader'), key: this.#keys(this.#cluster.swarm.keys) }
+    for (let at = 0; at < STEADY_WRITES; at++)
+      wave.after((at * wave.spanMs) / STEADY_WRITES, () => this.#call(steady, 'write', wave.timeoutMs))
+  }
+
+  #burst(wave: Wave, { sender: name, kinds, calls, turns, keys }: BurstPlan): void {
+    const { world, situations, swarm } = this.#cluster
+    const prng = this.#prng
+    const sender = this.#sender(name)
+    const lengthMs = (wave.spanMs * (1 - 1 / turns)) / prng.pick([1, 1, 1, 2, 10])
+    // A short burst comes late in the wave, when some of the steady writes are committed.
+    const startMs = ((wave.spanMs - lengthMs) * prng.between(50, 100)) / 100
+    const burst = { wave, sender, key: this.#keys(prng.pick(keys ?? [swarm.keys, SOME_KEYS, WIDE_KEYS])) }
+    // Some calls give up while the rest of their batch or round continues.
+    const impatientPercent = prng.pick([0, 0, 0, 10])
+    // With this timeout, a read that bypasses the library is a read-only transaction (direct-client.ts).
+    const timeoutMs = wave.timeoutMs + (prng.chance(1, 5) ? 1 : 0)
+    situations.met('burst')
+    world.note('burst', sender.name, kinds.join(), calls, turns)
+    for (let turn = 0; turn < turns; turn++) {
+      wave.after(startMs + (turn * lengthMs) / turns, () => {
+        for (let call = turn; call < calls; call += turns)
+          this.#call(burst, prng.pick(kinds), prng.chance(impatientPercent, 100) ? prng.pick([10, 50]) : timeoutMs)
+      })
+    }
+  }
+
+  #keys(count: number): () => string {
+    return () => `k${this.#prng.below(count)}`
+  }
+
+  #sender(name: SenderName): Sender {
+    if (name === 'crowd') return { name, caller: () => this.#workload.newCaller(false) }
+    if (name === 'first client' || name === 'second client') {
+      const client = this.#clients[name === 'first client' ? 0 : 1]
+      return { name: client.name, caller: () => client.caller, client }
+    }
+    const { members, leader } = this.#cluster
+    const matching = members.filter((member) => (member === leader) === (name === 'leader'))
+    const candidates = matching.length > 0 ? matching : members
+    const member = candidates[this.#prng.below(candidates.length)]!
+    const caller = callerOf(this.#cluster, member)
+    return { name: member.name, caller: () => caller }
+  }
+
+  #call(burst: Burst, kind: CallKind, timeoutMs: number): void {
+    const { wave, sender, key } = burst
+    const workload = this.#workload
+    const ended = wave.begin()
+    const end = (failure?: string): void =>
+      ended(failure === undefined || timeoutMs < wave.timeoutMs ? undefined : `${kind} by ${sender.name}: ${failure}`)
+    const caller: Caller = { ask: (request, done) => this.#send(burst, { ...request, timeoutMs }, done, end) }
+    const ask = (request: Exclude<Request, { kind: 'command' }>): void =>
+      workload.ask(sender.name, caller, request, () => {})
+    if (kind === 'get') ask({ kind: 'read', key: key(), timeoutMs })
+    else if (kind === 'write') ask(workload.writeRequest(key(), timeoutMs))
+    else if (kind === 'command') workload.command(sender.name, caller, sender.client !== undefined, () => {})
+    else if (kind === 'large get') ask({ kind: 'read', key: this.#largeKey(), timeoutMs })
+    else if (kind === 'large put') {
+      const value = Buffer.concat([workload.value(), Buffer.alloc(this.#prng.below(LARGE_BYTES_MAX), '.')])
+      const put = { key: this.#largeKey(), value, contentType: '', condition: NO_CONDITION, wantsPrevious: false }
+      ask({ kind: 'write', command: { op: 'put', ...put }, timeoutMs })
+    } else void sender.client!.call(kind, { wave, key, timeoutMs }).then(end)
+  }
+
+  /** No other write returns these keys, whose values would exceed the size of a stored result. */
+  #largeKey(): string {
+    return `big${this.#prng.below(LARGE_KEYS)}`
+  }
+
+  #send(
+    { wave, sender }: Burst,
+    request: Request,
+    done: (reply: Reply) => void,
+    end: (failure?: string) => void,
+  ): void {
+    const { observer } = this.#cluster
+    const floor = observer.revisionMax
+    const isOrdered = sender.client?.hasSessions === true && request.kind !== 'read'
+    const write = isOrdered ? wave.order(sender.name, keysOf(request)) : undefined
+    sender.caller().ask(request, (reply) => {
+      const revision = revisionOf(reply)
+      if (write !== undefined) write.revision = revision
+      // The node's own check would miss a read that a client or an HTTP handler has shared or weakened.
+      if (request.kind === 'read' && revision !== undefined) observer.onRead(sender.name, floor, revision)
+      done(reply)
+      // Without a session, the library cannot retry a write whose response is lost.
+      const mayBeLost = sender.client?.hasSessions === false && request.kind !== 'read'
+      end(mayBeLost && reply.kind === 'unknown' ? undefined : failureOf(request, reply))
+    })
+  }
+}
+
+function keysOf({ command }: Exclude<Request, { kind: 'read' }>): OrderedWrite['keys'] {
+  if (command.op === 'delete-range') return command.range
+  return 'key' in command ? [command.key] : []
+}
+
+function revisionOf(reply: Reply): number | undefined {
+  if (reply.kind === 'answered') return reply.output.revision
+  return reply.kind === 'result' ? reply.result.revision : undefined
+}
+
+/** The store may reject a command of the mix, for example an `add` to a value that is not a number. */
+const UNAVAILABLE = new Set(['TIMEOUT', 'NO_LEADER', 'NOT_READY', 'OVERLOADED', 'UNREACHABLE'])
+
+function failureOf(request: Request, reply: Reply): string | undefined {
+  if (reply.kind === 'unknown') return 'the outcome is unknown'
+  if (reply.kind !== 'not-applied') return undefined
+  return request.kind !== 'command' || UNAVAILABLE.has(reply.code) ? reply.code : undefined
+}

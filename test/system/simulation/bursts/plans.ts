@@ -1,0 +1,85 @@
+// Plans the bursts of a wave. Each kind of wave takes one dimension to its extreme, because independent draws of all
+// dimensions would rarely reach any. The seed selects the senders, the sizes and the other dimensions.
+import type { Prng } from '../../../../src/lib/prng.ts'
+import type { LibraryCall } from './burst-client.ts'
+
+export type CallKind = 'get' | 'write' | 'command' | 'large get' | 'large put' | LibraryCall
+
+/**
+ * Both clients use the library, and the first reads from the leader. The leader and a follower are called directly.
+ * Each call of the crowd comes from a new client, most with a session or an idempotency key.
+ */
+export type SenderName = 'first client' | 'second client' | 'leader' | 'follower' | 'crowd'
+
+export interface BurstPlan {
+  readonly sender: SenderName
+  readonly kinds: readonly [CallKind, ...CallKind[]]
+  readonly calls: number
+  /** The calls are spread evenly over this many turns of the event loop. */
+  readonly turns: number
+  /** The possible numbers of keys. By default, the burst may also use only the few keys of the seed. */
+  readonly keys?: readonly [number, ...number[]]
+}
+
+/** Concurrent batches have some of these keys in common, but not all. */
+export const SOME_KEYS = 40
+/** More keys than the small caches hold. */
+export const WIDE_KEYS = 200
+
+const CLIENTS = ['first client', 'second client'] as const
+const NODES = ['leader', 'follower'] as const
+const SINGLE = [...CLIENTS, ...NODES] as const
+
+/** The functions of a client that read several keys, the past, or stale state. */
+const OTHER_READS = ['getMany', 'transaction', 'list', 'count', 'past get', 'stale get'] as const
+
+const WAVES = {
+  /** Many read rounds and read batches are in flight. */
+  'read streams': (prng) =>
+    [...NODES, prng.pick(CLIENTS)].map((sender) => {
+      const turns = prng.pick([60, 150, 300])
+      return { sender, kinds: ['get'], calls: turns * prng.pick([1, 1, 2]), turns }
+    }),
+  /** Read batches and rounds are large, and disk reads queue up. */
+  'read volleys': (prng) =>
+    [...CLIENTS, prng.pick(NODES)].map((sender) => ({
+      sender,
+      kinds: ['get'],
+      calls: prng.pick([100, 600, 1_200]),
+      turns: prng.pick([1, 1, 2]),
+    })),
+  /** Many write batches, forwarded groups and log entries are in flight. */
+  'write streams': (prng) => [
+    // With few keys, a client would hold back all batches but one.
+    { sender: 'first client', kinds: ['write'], calls: 80, turns: 40, keys: [SOME_KEYS, WIDE_KEYS] },
+    { sender: 'second client', kinds: ['write', 'txn'], calls: 40, turns: 40, keys: [SOME_KEYS, WIDE_KEYS] },
+    { sender: prng.pick(NODES), kinds: ['write', 'write', 'get'], calls: 60, turns: 60 },
+  ],
+  /** Write batches and log entries are large, and the window of a session is full. */
+  'write volley': (prng) => [
+    { sender: prng.pick(SINGLE), kinds: ['write'], calls: prng.pick([300, 1_100]), turns: prng.pick([1, 1, 4]) },
+    { sender: prng.pick(SINGLE), kinds: ['get'], calls: 60, turns: 60 },
+  ],
+  /** The puts exceed the size of a batch and of a log entry, and the gets that of a response. */
+  'large values': (prng) => [
+    { sender: prng.pick(SINGLE), kinds: ['large put'], calls: 8, turns: prng.pick([1, 4]) },
+    { sender: prng.pick(CLIENTS), kinds: ['large get'], calls: 60, turns: 3 },
+  ],
+  /** All kinds of call overlap. */
+  mixed: (prng) => [
+    { sender: prng.pick(CLIENTS), kinds: OTHER_READS, calls: 60, turns: prng.pick([1, 8, 60]) },
+    { sender: prng.pick(SINGLE), kinds: ['get', 'write', 'command'], calls: 120, turns: prng.pick([1, 8, 40]) },
+    { sender: 'crowd', kinds: ['get', 'write', 'command'], calls: 40, turns: prng.pick([1, 8]) },
+  ],
+} satisfies Record<string, (prng: Prng) => readonly BurstPlan[]>
+
+export type WaveKind = keyof typeof WAVES
+
+/** Returns the waves of a seed in a random order. It has only one of the two that cost the most CPU time. */
+export function drawWaves(prng: Prng, mayBeLarge: boolean): WaveKind[] {
+  const costly = mayBeLarge && prng.chance(1, 3) ? 'large values' : 'write volley'
+  const left: WaveKind[] = ['read streams', 'read volleys', 'write streams', 'mixed', costly]
+  return Array.from({ length: left.length }, () => left.splice(prng.below(left.length), 1)[0]!)
+}
+
+export const planBursts = (kind: WaveKind, prng: Prng): readonly BurstPlan[] => WAVES[kind](prng)

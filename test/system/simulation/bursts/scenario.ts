@@ -1,0 +1,160 @@
+// The scenario of `--bursts`. In the other seeds, each client waits for a response before its next call, so batches
+// and queues stay almost empty. Here, waves of concurrent bursts fill them, while links, disks and apply lag.
+import type { Prng } from '../../../../src/lib/prng.ts'
+import { LIMITS } from '../../../../src/node/limits.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+import { healOnly } from '../healing.ts'
+import type { Nemesis } from '../nemesis.ts'
+import { RangeReader } from '../readers.ts'
+import { SimulatedHttp } from '../simulated-http.ts'
+import { NEVER, withFixedMembers, type Swarm } from '../swarm.ts'
+import { Watcher } from '../watchers.ts'
+import type { Workload } from '../workload.ts'
+import { Bursts } from './bursts.ts'
+import { drawWaves, planBursts, type WaveKind } from './plans.ts'
+import { Wave } from './wave.ts'
+
+/** In the first waves, the nodes and their links have no faults. Clients may still lose responses. */
+const CALM_WAVES = 2
+/** Writes are committed during a wave only if it lasts for several round trips. */
+const SPAN_MS = 480
+const PROGRESS_WITHIN_MS = 120_000
+/** No call needs this long unless it is lost. */
+const CALM_TIMEOUT_MS = 50_000
+
+/** The nemesis' timers are never started, because they would rarely hit a burst. */
+export function burstScenario(swarm: Swarm, prng: Prng, nodes: number = prng.pick([3, 5])): Swarm {
+  const { network, process, disk, node, load } = swarm
+  // With a short log, bursts cause snapshot transfers, and overload the leader.
+  const retention =
+    nodes <= 3 && prng.chance(1, 3) ? {} : { retainEntries: 10_000, retainBytes: LIMITS.unappliedBytesMax }
+  return {
+    ...withFixedMembers(swarm, nodes),
+    clients: 0,
+    keys: prng.pick([1, 3, 8]),
+    network: {
+      ...network,
+      delayMsMean: prng.pick([0.5, 2]),
+      lossPerMille: Math.min(network.lossPerMille, 20),
+      lateAnswerPerMille: Math.min(network.lateAnswerPerMille, 20),
+    },
+    process: { ...process, crashEveryMs: NEVER, restartMsMax: 300, pauseMsMax: 300 },
+    disk: { ...disk, writeMsMean: prng.pick([0.2, 1, 3]), readMsMax: prng.pick([0.5, 2, 5]), errorPer10000: 0 },
+    node: {
+      ...node,
+      ...retention,
+      heartbeatMs: 100,
+      electionTimeoutMs: 500,
+      appendBytesMax: prng.pick([2_000, 1_048_576, 1_048_576]),
+      inflightMessagesMax: prng.pick([4, 64, 512]),
+      segmentBytes: 262_144,
+      batchBytes: prng.pick([2_000, 20_000]),
+      historyRevisions: prng.pick([300, 100_000]),
+    },
+    load: { ...load, valueBytesMax: prng.pick([0, 20, 200]) },
+  }
+}
+
+export class BurstRun {
+  readonly #cluster: SimulatedCluster
+  readonly #workload: Workload
+  readonly #nemesis: Nemesis
+  readonly #prng: Prng
+  /** All clients share it, and thereby the HTTP server of each node. */
+  readonly #http: SimulatedHttp
+  readonly #bursts: Bursts
+
+  constructor(cluster: SimulatedCluster, workload: Workload, nemesis: Nemesis, prng: Prng) {
+    this.#cluster = cluster
+    this.#workload = workload
+    this.#nemesis = nemesis
+    this.#prng = prng
+    this.#http = new SimulatedHttp(cluster, prng.fork('http'))
+    if (prng.chance(1, 8)) this.#http.bodyBytesMax = 4_096
+    this.#bursts = new Bursts(cluster, workload, this.#http, prng.fork('bursts'))
+  }
+
+  async run(): Promise<void> {
+    const cluster = this.#cluster
+    const { links, members, observer } = cluster
+    links.isQuiet = true
+    await this.#awaitReady()
+    const watchers = ['w1', 'w2'].map((name) => new Watcher(cluster, this.#prng.fork(name), name))
+    const reader = new RangeReader(cluster, this.#prng.fork('reader'), 'r1')
+    for (const each of [...watchers, reader]) each.start()
+    const kinds = drawWaves(this.#prng, this.#http.bodyBytesMax === Infinity)
+    for (const [at, kind] of kinds.entries()) await this.#wave(kind, { hasFaults: at >= CALM_WAVES })
+
+    this.#nemesis.stop()
+    healOnly(cluster, members, this.#prng)
+    for (const member of members) {
+      member.disk.cancelDoom()
+      member.applyMs = 0
+    }
+    reader.stop()
+    for (const watcher of watchers) watcher.move(members)
+    await this.#awaitReady()
+    const last = observer.revisionMax
+    await this.#expect(`all watches reach revision ${last}`, () => watchers.every((each) => each.hasReached(last)))
+  }
+
+  async #wave(kind: WaveKind, { hasFaults }: { hasFaults: boolean }): Promise<void> {
+    const { world, links, members, swarm } = this.#cluster
+    if (world.violation !== undefined) return
+    const prng = this.#prng
+    const wave = new Wave(this.#cluster, SPAN_MS, hasFaults ? prng.pick([1_000, 3_000]) : CALM_TIMEOUT_MS)
+    world.note('wave', kind, hasFaults ? 'with faults' : 'calm')
+    this.#lag(prng.pick([10, 40, 80, 80]))
+    if (hasFaults) this.#injectFaults()
+    this.#bursts.start(wave, planBursts(kind, prng))
+    await this.#expect('all calls of a wave end', () => wave.isOver)
+    // OVERLOADED fails a direct call, and a write that the library then retries may be overtaken.
+    if (swarm.node.retainBytes >= LIMITS.unappliedBytesMax) {
+      wave.checkCallOrder()
+      if (!hasFaults) wave.checkSuccess()
+    }
+    links.mendAll()
+    await this.#expect('a member leads', () => members.some(({ node }) => node?.status().role === 'leader'))
+  }
+
+  /** Delays keep calls in progress, and let the nodes' states differ for long enough that a stale read shows. */
+  #lag(lagMs: number): void {
+    const { world, links, members } = this.#cluster
+    const prng = this.#prng
+    const anyLagMs = (): number => (prng.chance(1, 4) ? 0 : prng.between(lagMs / 2, lagMs))
+    for (const member of members) {
+      for (const { info } of members) links.lag(member.info.id, info.id, anyLagMs())
+      member.disk.slowness = prng.pick([1, 1, 1, 5])
+      // A node that applies entries as soon as they are committed would hide a read index that is too low.
+      member.applyMs = prng.pick([0, 0, lagMs / 4, lagMs])
+      if (prng.chance(1, 6))
+        world.after(prng.between(0, SPAN_MS / 2), () => (member.applyHangsUntilMs = world.nowMs + SPAN_MS / 2))
+    }
+    this.#http.lagMsMax = prng.pick([0, lagMs / 10, lagMs])
+    this.#http.brokenPerMille = prng.pick([0, 100, 250])
+    this.#http.lateMs = prng.pick([0, SPAN_MS / 4, SPAN_MS])
+  }
+
+  #injectFaults(): void {
+    const { world, links } = this.#cluster
+    links.isQuiet = false
+    for (let faults = this.#prng.pick([0, 1, 1, 2]); faults > 0; faults--)
+      world.after(this.#prng.between(0, SPAN_MS), () => this.#nemesis.strike())
+  }
+
+  async #awaitReady(): Promise<void> {
+    const { members, observer } = this.#cluster
+    await this.#expect('all members register', () => members.every(({ isRegistered }) => isRegistered))
+    const write = this.#workload.mustWrite('k0', 2_000)
+    await this.#expect('a write succeeds', () => write.isDone)
+    await this.#expect('all members catch up', () =>
+      members.every(({ isUp, index }) => isUp && observer.appliedIndex(index) === observer.appliedMax),
+    )
+  }
+
+  async #expect(what: string, isDone: () => boolean): Promise<void> {
+    const cluster = this.#cluster
+    if (!(await cluster.world.run(PROGRESS_WITHIN_MS, isDone)))
+      cluster.world.violate(`expected that ${what} within ${PROGRESS_WITHIN_MS} simulated ms: ${cluster.describe()}`)
+  }
+}
