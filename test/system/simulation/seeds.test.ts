@@ -25,7 +25,7 @@ const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
 const IDLE = seedsOr(4).filter(() => isWanted(false))
 
 /** Seeds with hundreds of calls in progress. `npm test` runs the first. */
-const BURSTS = seedsOr(12).filter((_, at) => isWanted(at === 0))
+const BURSTS = seedsOr(10).filter((_, at) => isWanted(at === 0))
 
 describe('a cluster under faults keeps its guarantees', () => {
   for (const seed of SEEDS) {

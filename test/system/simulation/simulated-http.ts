@@ -28,7 +28,7 @@ export class SimulatedHttp implements Transport {
   brokenPerMille: number | undefined
   /** Each request and each response is delayed by up to this much more, so they can overtake each other. */
   lagMsMax = 0
-  /** Every break, and one in ten of the others, is this much later still. */
+  /** Every break, and one in six of the others, is this much later still. */
   lateMs = 0
   /** A proxy rejects larger requests with status 413. */
   bodyBytesMax = Infinity
@@ -111,7 +111,7 @@ export class SimulatedHttp implements Transport {
   #delayMs(isBreak = false): number {
     const prng = this.#prng
     const lagMs = this.lagMsMax > 0 ? prng.between(0, this.lagMsMax) : 0
-    const lateMs = this.lateMs > 0 && (isBreak || prng.chance(1, 10)) ? this.lateMs : 0
+    const lateMs = this.lateMs > 0 && (isBreak || prng.chance(1, 6)) ? this.lateMs : 0
     return drawMs(prng, 0.05, 0.5) + lagMs + lateMs
   }
 

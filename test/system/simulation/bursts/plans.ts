@@ -35,11 +35,10 @@ const OTHER_READS = ['getMany', 'transaction', 'list', 'count', 'past get', 'sta
 
 const WAVES = {
   /** Many read rounds and read batches are in flight. */
-  'read streams': (prng) =>
-    [...NODES, prng.pick(CLIENTS)].map((sender) => {
-      const turns = prng.pick([60, 150, 300])
-      return { sender, kinds: ['get'], calls: turns * prng.pick([1, 1, 2]), turns }
-    }),
+  'read streams': (prng) => [
+    ...NODES.map((sender): BurstPlan => ({ sender, kinds: ['get'], calls: 200, turns: prng.pick([70, 200]) })),
+    ...CLIENTS.map((sender): BurstPlan => ({ sender, kinds: ['get'], calls: prng.pick([100, 300]), turns: 100 })),
+  ],
   /** Read batches and rounds are large, and disk reads queue up. */
   'read volleys': (prng) =>
     [...CLIENTS, prng.pick(NODES)].map((sender) => ({
@@ -51,9 +50,9 @@ const WAVES = {
   /** Many write batches, forwarded groups and log entries are in flight. */
   'write streams': (prng) => [
     // With few keys, a client would hold back all batches but one.
-    { sender: 'first client', kinds: ['write'], calls: 80, turns: 40, keys: [SOME_KEYS, WIDE_KEYS] },
+    { sender: 'first client', kinds: ['write'], calls: 160, turns: 40, keys: [SOME_KEYS, WIDE_KEYS] },
     { sender: 'second client', kinds: ['write', 'txn'], calls: 40, turns: 40, keys: [SOME_KEYS, WIDE_KEYS] },
-    { sender: prng.pick(NODES), kinds: ['write', 'write', 'get'], calls: 60, turns: 60 },
+    { sender: prng.pick(NODES), kinds: ['write', 'write', 'get'], calls: 40, turns: 40 },
   ],
   /** Write batches and log entries are large, and the window of a session is full. */
   'write volley': (prng) => [

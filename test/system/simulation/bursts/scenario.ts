@@ -87,10 +87,7 @@ export class BurstRun {
 
     this.#nemesis.stop()
     healOnly(cluster, members, this.#prng)
-    for (const member of members) {
-      member.disk.cancelDoom()
-      member.applyMs = 0
-    }
+    for (const { disk } of members) disk.cancelDoom()
     reader.stop()
     for (const watcher of watchers) watcher.move(members)
     await this.#awaitReady()
@@ -127,12 +124,13 @@ export class BurstRun {
       member.disk.slowness = prng.pick([1, 1, 1, 5])
       // A node that applies entries as soon as they are committed would hide a read index that is too low.
       member.applyMs = prng.pick([0, 0, lagMs / 4, lagMs])
+      world.after(SPAN_MS + lagMs, () => (member.applyMs = 0))
       if (prng.chance(1, 6))
         world.after(prng.between(0, SPAN_MS / 2), () => (member.applyHangsUntilMs = world.nowMs + SPAN_MS / 2))
     }
     this.#http.lagMsMax = prng.pick([0, lagMs / 10, lagMs])
     this.#http.brokenPerMille = prng.pick([0, 100, 250])
-    this.#http.lateMs = prng.pick([0, SPAN_MS / 4, SPAN_MS])
+    this.#http.lateMs = prng.pick([SPAN_MS / 4, SPAN_MS])
   }
 
   #injectFaults(): void {
