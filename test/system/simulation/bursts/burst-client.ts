@@ -3,6 +3,7 @@
 import type { KeyEntry } from '../../../../src/api/command-results.ts'
 import type { Client } from '../../../../src/client/client.ts'
 import type { Entry } from '../../../../src/client/entries/entry.ts'
+import { keyString } from '../../../../src/client/entries/keys.ts'
 import { ClientError } from '../../../../src/client/errors/client-error.ts'
 import { op } from '../../../../src/client/transactions/txn-steps.ts'
 import type { Prng } from '../../../../src/lib/prng.ts'
@@ -106,7 +107,7 @@ export class BurstClient {
     for await (const entry of client.list(prefix, { timeoutMs, pageSize: this.#prng.pick([40, 1_000]) }))
       listed.push(entry)
     return (state) =>
-      listed.every((entry) => isSame(entry, state.get(entry.key))) &&
+      listed.every((entry) => isSame(entry, state.get(keyString(entry.key)))) &&
       listed.map((entry) => entry.key).join() === keysIn(state).sort().join()
   }
 
