@@ -37,9 +37,17 @@ describe('a cluster under faults keeps its guarantees', () => {
       expectPassed(await runSeed(seed, { isAboutChanges: true }), '--changes '))
   }
 
-  for (const seed of BURSTS) {
-    it(`seed ${seed} with --bursts`, async () => expectPassed(await runSeed(seed, { hasBursts: true }), '--bursts '))
-  }
+  it('seeds with --bursts', async () => {
+    const counts = {}
+    for (const seed of BURSTS) {
+      const result = await runSeed(seed, { hasBursts: true })
+      expectPassed(result, '--bursts ')
+      addCounts(counts, result.situations)
+    }
+    if (BURSTS.length < 9) return
+    const reached = ['burst-completed', 'call-order', 'snapshot-read', 'full-batch', 'large-put', 'body-too-large']
+    expect(Object.keys(counts)).toEqual(expect.arrayContaining(reached))
+  })
 
   if (IDLE.length > 0)
     it('seeds with --idle', async () => {

@@ -69,6 +69,7 @@ export const SITUATIONS = {
   'burst-completed': 'all calls of concurrent bursts had to succeed, and did',
   'full-batch': 'a node received a batch with the maximum number of items',
   'body-too-large': 'a proxy rejected a batch as too large',
+  'large-put': 'a burst wrote a value of up to 400 kB',
   'snapshot-read': 'the client library read several keys at one revision',
   'call-order': "the order of one client's concurrent writes to a key was checked",
   'client-death': 'a client died with an operation under way',

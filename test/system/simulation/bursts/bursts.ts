@@ -102,6 +102,7 @@ export class Bursts {
     else if (kind === 'command') workload.command(sender.name, caller, sender.client !== undefined, () => {})
     else if (kind === 'large get') ask({ kind: 'read', key: this.#largeKey(), timeoutMs })
     else if (kind === 'large put') {
+      this.#cluster.situations.met('large-put')
       const value = Buffer.concat([workload.value(), Buffer.alloc(this.#prng.below(LARGE_BYTES_MAX), '.')])
       const put = { key: this.#largeKey(), value, contentType: '', condition: NO_CONDITION, wantsPrevious: false }
       ask({ kind: 'write', command: { op: 'put', ...put }, timeoutMs })

@@ -75,8 +75,8 @@ const WAVES = {
 export type WaveKind = keyof typeof WAVES
 
 /** Returns the waves of a seed in a random order. It has only one of the two that cost the most CPU time. */
-export function drawWaves(prng: Prng, mayBeLarge: boolean): WaveKind[] {
-  const costly = mayBeLarge && prng.chance(1, 3) ? 'large values' : 'write volley'
+export function drawWaves(prng: Prng): WaveKind[] {
+  const costly = prng.chance(1, 3) ? 'large values' : 'write volley'
   const left: WaveKind[] = ['read streams', 'read volleys', 'write streams', 'mixed', costly]
   return Array.from({ length: left.length }, () => left.splice(prng.below(left.length), 1)[0]!)
 }

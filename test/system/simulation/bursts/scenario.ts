@@ -18,6 +18,7 @@ import { Wave } from './wave.ts'
 const CALM_WAVES = 2
 /** Writes are committed during a wave only if it lasts for several round trips. */
 const SPAN_MS = 480
+const PROXY_BYTES_MAX = 512
 const PROGRESS_WITHIN_MS = 120_000
 /** No call needs this long unless it is lost. */
 const CALM_TIMEOUT_MS = 50_000
@@ -62,6 +63,7 @@ export class BurstRun {
   readonly #prng: Prng
   /** All clients share it, and thereby the HTTP server of each node. */
   readonly #http: SimulatedHttp
+  readonly #hasProxy: boolean
   readonly #bursts: Bursts
 
   constructor(cluster: SimulatedCluster, workload: Workload, nemesis: Nemesis, prng: Prng) {
@@ -70,7 +72,7 @@ export class BurstRun {
     this.#nemesis = nemesis
     this.#prng = prng
     this.#http = new SimulatedHttp(cluster, prng.fork('http'))
-    if (prng.chance(1, 8)) this.#http.bodyBytesMax = 4_096
+    this.#hasProxy = prng.chance(1, 3)
     this.#bursts = new Bursts(cluster, workload, this.#http, prng.fork('bursts'))
   }
 
@@ -82,8 +84,12 @@ export class BurstRun {
     const watchers = ['w1', 'w2'].map((name) => new Watcher(cluster, this.#prng.fork(name), name))
     const reader = new RangeReader(cluster, this.#prng.fork('reader'), 'r1')
     for (const each of [...watchers, reader]) each.start()
-    const kinds = drawWaves(this.#prng, this.#http.bodyBytesMax === Infinity)
-    for (const [at, kind] of kinds.entries()) await this.#wave(kind, { hasFaults: at >= CALM_WAVES })
+    const kinds = drawWaves(this.#prng)
+    for (const [at, kind] of kinds.entries()) {
+      // Clients remember a proxy's limit, which would keep their batches small in all later waves.
+      if (this.#hasProxy && at === kinds.length - 1) this.#http.bodyBytesMax = PROXY_BYTES_MAX
+      await this.#wave(kind, { hasFaults: at >= CALM_WAVES })
+    }
 
     this.#nemesis.stop()
     healOnly(cluster, members, this.#prng)
