@@ -1,7 +1,7 @@
 // Checks each member against the messages that its current process has received. A leader needs a majority of votes,
 // and must step down unless a majority responds (§6.2). A follower acknowledges and commits only entries that messages
-// have shown to match the leader's log (§3.5). A read index includes all that was committed when it was requested (§6.4).
-// The observer, in contrast, compares members with each other.
+// have shown to match the leader's log (§3.5). A read index includes all that was committed when it was requested
+// (§6.4). The observer, in contrast, compares members with each other.
 import type { LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import type { ReadIndexRequest, ReadIndexResponse } from '../../../src/raft/messages.ts'
 import { votersWithout, type Configuration } from './configurations.ts'
