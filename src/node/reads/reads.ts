@@ -8,7 +8,8 @@
 //   2. While that response is in transit, a write is committed at index 41 and acknowledged to its client.
 //   3. A read arrives at the follower. In round 7, it would be served at index 40 and miss the write.
 //
-// To limit the rounds in flight, keep new reads in `#joining` for longer.
+// To limit the rounds in flight, keep new reads in `#joining` for longer. The rule also binds the callers of `confirm`:
+// a request must not share a confirmation that was requested before it arrived.
 //
 // Stale reads are served immediately, or as soon as the state reaches the requested revision. Listings, watches and
 // lease reads call `confirm` and then read the state themselves.

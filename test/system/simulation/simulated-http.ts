@@ -28,7 +28,7 @@ export class SimulatedHttp implements Transport {
   brokenPerMille: number | undefined
   /** Each request and each response is delayed by up to this much more, so they can overtake each other. */
   lagMsMax = 0
-  /** Every break, and one in six of the others, is this much later still. */
+  /** An additional delay for every broken connection, and for one in six requests and responses. */
   lateMs = 0
   /** A proxy rejects larger requests with status 413. */
   bodyBytesMax = Infinity

@@ -1,8 +1,10 @@
 // Runs bursts: calls that start in one turn, or in many consecutive turns, without waiting for responses.
 import { NO_CONDITION } from '../../../../src/api/commands.ts'
+import { QuorateError } from '../../../../src/api/errors.ts'
 import type { Prng } from '../../../../src/lib/prng.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { callerOf } from '../direct-client.ts'
+import type { Member } from '../member.ts'
 import type { SimulatedHttp } from '../simulated-http.ts'
 import type { Caller, Reply, Request, Workload } from '../workload.ts'
 import { BurstClient } from './burst-client.ts'
@@ -10,7 +12,7 @@ import { SOME_KEYS, WIDE_KEYS, type BurstPlan, type CallKind, type SenderName } 
 import type { OrderedWrite, Wave } from './wave.ts'
 
 const LARGE_BYTES_MAX = 400_000
-const LARGE_KEYS = 3
+const LARGE_KEYS = 2
 /** The writes that run beside the bursts of a wave, so that there is always something for a stale read to miss. */
 const STEADY_WRITES = 12
 
@@ -18,6 +20,8 @@ interface Sender {
   readonly name: string
   readonly caller: () => Caller
   readonly client?: BurstClient
+  /** The member that is called directly. */
+  readonly member?: Member
 }
 
 interface Burst {
@@ -58,8 +62,7 @@ export class Bursts {
     const burst = { wave, sender, key: this.#keys(prng.pick(keys ?? [swarm.keys, SOME_KEYS, WIDE_KEYS])) }
     // Some calls give up while the rest of their batch or round continues.
     const impatientPercent = prng.pick([0, 0, 0, 10])
-    // With this timeout, a read that bypasses the library is a read-only transaction (direct-client.ts).
-    const timeoutMs = wave.timeoutMs + (prng.chance(1, 5) ? 1 : 0)
+    const { timeoutMs } = wave
     situations.met('burst')
     world.note('burst', sender.name, kinds.join(), calls, turns)
     for (let turn = 0; turn < turns; turn++) {
@@ -85,7 +88,7 @@ export class Bursts {
     const candidates = matching.length > 0 ? matching : members
     const member = candidates[this.#prng.below(candidates.length)]!
     const caller = callerOf(this.#cluster, member)
-    return { name: member.name, caller: () => caller }
+    return { name: member.name, caller: () => caller, member }
   }
 
   #call(burst: Burst, kind: CallKind, timeoutMs: number): void {
@@ -94,10 +97,16 @@ export class Bursts {
     const ended = wave.begin()
     const end = (failure?: string): void =>
       ended(failure === undefined || timeoutMs < wave.timeoutMs ? undefined : `${kind} by ${sender.name}: ${failure}`)
-    const caller: Caller = { ask: (request, done) => this.#send(burst, { ...request, timeoutMs }, done, end) }
+    const caller: Caller = {
+      ask: (request, done) =>
+        this.#send(burst, request.kind === 'command' ? { ...request, timeoutMs } : request, done, end),
+    }
     const ask = (request: Exclude<Request, { kind: 'command' }>): void =>
       workload.ask(sender.name, caller, request, () => {})
     if (kind === 'get') ask({ kind: 'read', key: key(), timeoutMs })
+    // With this timeout, a direct read is a read-only transaction (direct-client.ts).
+    else if (kind === 'direct txn') ask({ kind: 'read', key: key(), timeoutMs: 4 * Math.ceil(timeoutMs / 4) + 1 })
+    else if (kind === 'direct list') this.#list(sender.member!, timeoutMs, end)
     else if (kind === 'write') ask(workload.writeRequest(key(), timeoutMs))
     else if (kind === 'command') workload.command(sender.name, caller, sender.client !== undefined, () => {})
     else if (kind === 'large get') ask({ kind: 'read', key: this.#largeKey(), timeoutMs })
@@ -107,6 +116,42 @@ export class Bursts {
       const put = { key: this.#largeKey(), value, contentType: '', condition: NO_CONDITION, wantsPrevious: false }
       ask({ kind: 'write', command: { op: 'put', ...put }, timeoutMs })
     } else void sender.client!.call(kind, { wave, key, timeoutMs }).then(end)
+  }
+
+  #list(member: Member, timeoutMs: number, end: (failure?: string) => void): void {
+    const range = { from: 'k', to: 'l' }
+    const request = { range, limit: 1, reverse: false, countOnly: false, separator: undefined, revision: undefined }
+    const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
+    const { world } = this.#cluster
+    const { host } = member
+    const onServed = this.#beginRead(member)
+    const late = world.after(2 * timeoutMs, () => end('no response'))
+    host?.input(() =>
+      member.node?.unrestricted.list(request, options, (outcome) => {
+        if (!host.isAlive || late.callback === undefined) return
+        late.callback = undefined
+        if (outcome instanceof QuorateError) return end(outcome.code)
+        onServed(outcome.revision)
+        end()
+      }),
+    )
+  }
+
+  /**
+   * Returns the check for a linearizable read that begins now. The node's own check would miss a read that a client or
+   * an HTTP handler has shared or weakened. A member that is called directly must also have applied all that was
+   * committed, which exposes a wrong read index even if no other node has applied more.
+   */
+  #beginRead(member: Member | undefined): (revision: number) => void {
+    const { world, observer } = this.#cluster
+    const { revisionMax, committedMax } = observer
+    return (revision) => {
+      observer.onRead(member?.name ?? 'a client', revisionMax, revision)
+      if (member === undefined) return
+      const applied = observer.appliedIndex(member.index)
+      if (applied < committedMax)
+        world.violate(`${member.name} serves a read at index ${applied}, but ${committedMax} was committed before it`)
+    }
   }
 
   /** No other write returns these keys, whose values would exceed the size of a stored result. */
@@ -120,15 +165,13 @@ export class Bursts {
     done: (reply: Reply) => void,
     end: (failure?: string) => void,
   ): void {
-    const { observer } = this.#cluster
-    const floor = observer.revisionMax
+    const onServed = request.kind === 'read' ? this.#beginRead(sender.member) : undefined
     const isOrdered = sender.client?.hasSessions === true && request.kind !== 'read'
     const write = isOrdered ? wave.order(sender.name, keysOf(request)) : undefined
     sender.caller().ask(request, (reply) => {
       const revision = revisionOf(reply)
       if (write !== undefined) write.revision = revision
-      // The node's own check would miss a read that a client or an HTTP handler has shared or weakened.
-      if (request.kind === 'read' && revision !== undefined) observer.onRead(sender.name, floor, revision)
+      if (revision !== undefined) onServed?.(revision)
       done(reply)
       // Without a session, the library cannot retry a write whose response is lost.
       const mayBeLost = sender.client?.hasSessions === false && request.kind !== 'read'

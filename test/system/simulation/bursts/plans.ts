@@ -3,7 +3,15 @@
 import type { Prng } from '../../../../src/lib/prng.ts'
 import type { LibraryCall } from './burst-client.ts'
 
-export type CallKind = 'get' | 'write' | 'command' | 'large get' | 'large put' | LibraryCall
+export type CallKind =
+  | 'get'
+  | 'write'
+  | 'command'
+  | 'large get'
+  | 'large put'
+  | 'direct txn'
+  | 'direct list'
+  | LibraryCall
 
 /**
  * Both clients use the library, and the first reads from the leader. The leader and a follower are called directly.
@@ -30,13 +38,15 @@ const CLIENTS = ['first client', 'second client'] as const
 const NODES = ['leader', 'follower'] as const
 const SINGLE = [...CLIENTS, ...NODES] as const
 
+/** Each of these reaches the read path through other code. */
+const DIRECT_READS = ['get', 'direct txn', 'direct list'] as const
 /** The functions of a client that read several keys, the past, or stale state. */
 const OTHER_READS = ['getMany', 'transaction', 'list', 'count', 'past get', 'stale get'] as const
 
 const WAVES = {
   /** Many read rounds and read batches are in flight. */
   'read streams': (prng) => [
-    ...NODES.map((sender): BurstPlan => ({ sender, kinds: ['get'], calls: 200, turns: prng.pick([70, 200]) })),
+    ...NODES.map((sender): BurstPlan => ({ sender, kinds: DIRECT_READS, calls: 300, turns: prng.pick([75, 150]) })),
     ...CLIENTS.map((sender): BurstPlan => ({ sender, kinds: ['get'], calls: prng.pick([100, 300]), turns: 100 })),
   ],
   /** Read batches and rounds are large, and disk reads queue up. */
@@ -59,10 +69,12 @@ const WAVES = {
     { sender: prng.pick(SINGLE), kinds: ['write'], calls: prng.pick([300, 1_100]), turns: prng.pick([1, 1, 4]) },
     { sender: prng.pick(SINGLE), kinds: ['get'], calls: 60, turns: 60 },
   ],
-  /** The puts exceed the size of a batch and of a log entry, and the gets that of a response. */
+  /** The puts exceed the size of a batch and of a log entry, and the gets that of a response, while values change. */
   'large values': (prng) => [
-    { sender: prng.pick(SINGLE), kinds: ['large put'], calls: 8, turns: prng.pick([1, 4]) },
-    { sender: prng.pick(CLIENTS), kinds: ['large get'], calls: 60, turns: 3 },
+    { sender: prng.pick(SINGLE), kinds: ['large put'], calls: 6, turns: 1 },
+    { sender: 'leader', kinds: ['large put'], calls: 6, turns: 6 },
+    { sender: prng.pick(CLIENTS), kinds: ['large get'], calls: 30, turns: 2 },
+    { sender: prng.pick(NODES), kinds: ['large get'], calls: 80, turns: 80 },
   ],
   /** All kinds of call overlap. */
   mixed: (prng) => [

@@ -40,7 +40,7 @@ export function burstScenario(swarm: Swarm, prng: Prng, nodes: number = prng.pic
       lateAnswerPerMille: Math.min(network.lateAnswerPerMille, 20),
     },
     process: { ...process, crashEveryMs: NEVER, restartMsMax: 300, pauseMsMax: 300 },
-    disk: { ...disk, writeMsMean: prng.pick([0.2, 1, 3]), readMsMax: prng.pick([0.5, 2, 5]), errorPer10000: 0 },
+    disk: { ...disk, writeMsMean: prng.pick([0.2, 1, 3]), readMsMax: prng.pick([1, 5, 15]), errorPer10000: 0 },
     node: {
       ...node,
       ...retention,
