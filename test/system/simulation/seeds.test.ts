@@ -24,6 +24,9 @@ const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
 /** Seeds in which the nodes save the cluster time. */
 const IDLE = seedsOr(4).filter(() => isWanted(false))
 
+/** Seeds with hundreds of calls in progress. `npm test` runs the first. */
+const BURSTS = seedsOr(10).filter((_, at) => isWanted(at === 0))
+
 describe('a cluster under faults keeps its guarantees', () => {
   for (const seed of SEEDS) {
     it(`seed ${seed}`, async () => expectPassed(await runSeed(seed)))
@@ -33,6 +36,18 @@ describe('a cluster under faults keeps its guarantees', () => {
     it(`seed ${seed} with --changes`, async () =>
       expectPassed(await runSeed(seed, { isAboutChanges: true }), '--changes '))
   }
+
+  it('seeds with --bursts', async () => {
+    const counts = {}
+    for (const seed of BURSTS) {
+      const result = await runSeed(seed, { hasBursts: true })
+      expectPassed(result, '--bursts ')
+      addCounts(counts, result.situations)
+    }
+    if (BURSTS.length < 9) return
+    const reached = ['burst-completed', 'call-order', 'snapshot-read', 'full-batch', 'large-put', 'body-too-large']
+    expect(Object.keys(counts)).toEqual(expect.arrayContaining(reached))
+  })
 
   if (IDLE.length > 0)
     it('seeds with --idle', async () => {
