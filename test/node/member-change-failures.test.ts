@@ -162,3 +162,34 @@ it('no change is made while round trips exceed the election timeout, and the err
   for (; cluster.latencyMs > 10; cluster.latencyMs -= 10) await cluster.advance(500)
   expect(await order(remove)).toMatchObject({ voters: 2 })
 })
+
+it('a learner whose promotion was overwritten leads briefly if no voter can win, and no write is lost', async () => {
+  await cluster.close()
+  cluster = await MemoryCluster.started(4, { isNew: true })
+  leader = cluster.leader!
+  const [learner] = cluster.followers
+  await order({ action: 'demote', names: [learner] })
+  await mustWrite()
+
+  // Only the first leader stores the promotion, and only the learner receives the no-op of the second.
+  const isPromoting = () => cluster.nodes.get(leader)?.status().change !== undefined
+  cluster.isHeld = ({ from }) => from === cluster.idOf(leader) && isPromoting()
+  void given({ action: 'promote', names: [learner] })
+  await cluster.until(isPromoting)
+  await cluster.advance(50)
+  cluster.crash(leader)
+  const leading = () => [...cluster.nodes.values()].map((node) => node.status()).find(({ role }) => role === 'leader')
+  cluster.isHeld = ({ from, to }) => from === leading()?.id && to !== cluster.idOf(learner)
+  await cluster.until(() => leading() !== undefined)
+  await cluster.advance(50)
+  cluster.crash(leading()!.name)
+
+  const leaders = new Set()
+  cluster.isHeld = () => (leaders.add(leading()?.name), false)
+  await cluster.start(leader)
+  await cluster.until(() => cluster.leader !== undefined && cluster.leader !== learner)
+  expect(leaders).toContain(learner)
+  expect(await cluster.mustGet(learner, 'k')).toBe('v')
+  await cluster.mustPut(learner, 'k', 'later')
+  expect([cluster.node(learner).status().role, cluster.failures.size]).toEqual(['learner', 0])
+})
