@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 parts='etcd browser frameworks runners models simulation aging'
-debian_programs='chromium=chromium spin=spin gcc=gcc'
+debian_programs='chromium=chromium spin=spin gcc=build-essential'
 source scripts/ci/groups.sh
 
 seed=${SEED:-$(date -u +%y%m%d)}
