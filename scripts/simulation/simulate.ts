@@ -10,8 +10,8 @@ import { parseCommandLine } from '../command-line.ts'
 
 const HELP = `npm run simulate -- [options]
 
-Simulates one cluster per seed, with injected faults. Stops and exits with 1 if a seed fails. The last line reports how
-many seeds passed, which ones failed, and how to reproduce a failure.
+Simulates one cluster per seed, with injected faults, until a seed fails. Exits with 1 unless all pass. The last line
+reports how many seeds passed, which ones failed, and how to reproduce a failure.
   --seeds 200             number of seeds (default: 200)
   --from 5000             first seed (default: 1)
   --minutes 10            run seeds for this many minutes
@@ -112,11 +112,11 @@ async function one(only: number): Promise<number> {
     const seconds = (result.simulatedMs / 1_000).toFixed(1)
     stdout.write(`Options: ${JSON.stringify(result.swarm)}\n`)
     stdout.write(
-      `Seed ${only} passed: ${seconds} simulated seconds, ${result.events} events, ${result.operations} operations, ` +
-        `${result.entries} entries, trace ${result.traceHash}\n`,
+      `Seed ${only} ${result.isUndecided ? 'is inconclusive' : 'passed'}: ${seconds} simulated seconds, ` +
+        `${result.events} events, ${result.operations} operations, ${result.entries} entries, trace ${result.traceHash}\n`,
     )
   }
-  return result.failure === undefined ? 0 : 1
+  return result.failure === undefined && !result.isUndecided ? 0 : 1
 }
 
 async function many(): Promise<number> {
@@ -142,8 +142,10 @@ async function many(): Promise<number> {
   if (stdout.isTTY) stdout.write('\r\u001b[K')
   summarise(totals, from, (performance.now() - startMs) / 1_000)
   for (const failure of totals.failed) showFailure(failure)
-  showVerdict(totals.seeds - totals.failed.length, totals.failed)
-  return totals.failed.length === 0 ? 0 : 1
+  const passed = totals.seeds - totals.failed.length - totals.undecided.length
+  if (totals.undecided.length > 0) stdout.write(`\nInconclusive seeds: ${totals.undecided.join(', ')}\n`)
+  showVerdict(passed, totals.failed)
+  return passed === totals.seeds ? 0 : 1
 }
 
 function showProgress({ seeds: done, simulatedMs, failed }: Totals, wanted: number | undefined): void {
