@@ -46,8 +46,7 @@ try {
     const operation = draw.operation(revision, compacted)
     // A watch has no natural end, so it ends with the event of this put.
     if (operation.op === 'watch') await compare({ op: 'put', key: operation.range.from, value: 'end', lease: 0 })
-    if (deletesNestedPut(operation)) known++
-    else await compare(operation)
+    await compare(operation)
   }
 } finally {
   await Promise.all([etcd.close(), quorate.close()])
@@ -60,8 +59,8 @@ process.stdout.write(
 process.exitCode = differences === 0 ? 0 : 1
 
 async function compare(operation: Operation): Promise<void> {
-  const theirs = await etcd.perform(operation)
   const ours = await quorate.perform(operation)
+  const theirs = await expected(operation, ours)
   const isRejected = 'error' in theirs
   count(`${operation.op}${isRejected ? `: ${theirs.error}` : ''}`)
   if (!isDeepStrictEqual(theirs, ours)) {
@@ -70,6 +69,13 @@ async function compare(operation: Operation): Promise<void> {
   }
   if (!isRejected) revision = theirs.revision
   if (operation.op === 'compact' && !isRejected) compacted = operation.revision
+}
+
+/** Returns etcd's result, except where README.md says that the script expects a different one. */
+async function expected(operation: Operation, ours: OperationResult): Promise<OperationResult> {
+  if (deletesNestedPut(operation)) return { error: 'duplicate-key' }
+  const isLongerWatch = operation.op === 'watch' && operation.revision < compacted && !('error' in ours)
+  return await etcd.perform(isLongerWatch ? { ...operation, revision: compacted } : operation)
 }
 
 function count(what: string): void {

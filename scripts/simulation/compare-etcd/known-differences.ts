@@ -6,6 +6,7 @@ const SORTED_FIELDS = { VERSION: 'version', CREATE: 'createRevision', MOD: 'modR
 
 interface StepResult {
   readonly entries?: readonly Entry[]
+  readonly more?: boolean
   readonly succeeded?: boolean
   readonly results?: readonly StepResult[]
 }
@@ -16,14 +17,13 @@ export function isKnownDifference(
   ours: OperationResult,
   compacted: number,
 ): boolean {
-  if ('error' in ours) return false
-  if ('error' in theirs) return operation.op === 'watch' && theirs.error === 'compacted'
+  if ('error' in ours || 'error' in theirs) return false
   if (operation.op !== 'watch') return isDeepStrictEqual(withoutTies(operation, theirs), withoutTies(operation, ours))
   const isKept = ({ kind, entry }: Event): boolean => kind === 'put' || entry.modRevision !== compacted
   return isDeepStrictEqual(theirs, { ...ours, events: ours.events?.filter(isKept) })
 }
 
-/** Reduces sorted entries to the field by which they are sorted, so that the order of equal ones does not matter. */
+/** Orders entries with equal sort fields by key. If a limit cuts such a group, its members may differ too. */
 function withoutTies(operation: Operation, result: StepResult): object {
   if (operation.op === 'txn') {
     const steps = result.succeeded === true ? operation.success : operation.failure
@@ -31,7 +31,17 @@ function withoutTies(operation: Operation, result: StepResult): object {
   }
   if (operation.op !== 'get' || operation.more === undefined || operation.more.target === 'KEY') return result
   const field = SORTED_FIELDS[operation.more.target]
-  return { ...result, entries: result.entries?.map((entry) => entry[field]) }
+  const groups: Entry[][] = []
+  for (const entry of result.entries ?? []) {
+    if (groups.at(-1)?.[0]![field] === entry[field]) groups.at(-1)!.push(entry)
+    else groups.push([entry])
+  }
+  const entries = groups.map((group, at) =>
+    result.more === true && at === groups.length - 1
+      ? group.map((entry) => entry[field])
+      : group.sort((a, b) => (a.key < b.key ? -1 : 1)),
+  )
+  return { ...result, entries }
 }
 
 /** Whether a nested transaction puts a key that a later one deletes. Only etcd accepts that. */
