@@ -48,8 +48,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # With the job `quick`, these are all parts of .ci/run.
-        parts: [unit wine, mutations, simulation, clusters, stores]
+        # All parts of .ci/run.
+        part: [quick, unit, mutations, simulation, clusters, stores]
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
@@ -61,7 +61,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - name: Let strace attach to running nodes
         run: sudo sysctl kernel.yama.ptrace_scope=0
-      - run: .ci/run ${{ matrix.parts }}
+      - run: .ci/run ${{ matrix.part }}
         env:
           # A release runs every mutation and upgrade. Other commits run a rotating share.
           QUORATE_SHARD: ${{ github.ref_type == 'tag' && '1/1' || '' }}

@@ -54,8 +54,7 @@ if is_wanted simulation; then
   group 'simulation of bursts' simulate --bursts --seeds 30
   group 'simulation of slow disks and links' simulate --slow --seeds 20
 fi
-wait
-cat "$work/background.log"
+finish_background
 
 echo "Finished after $SECONDS s."
 failed=0

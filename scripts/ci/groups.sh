@@ -27,6 +27,12 @@ group() {
   echo "$status $times $1" >>"$work/groups"
 }
 
+# Waits for the latest background job, and prints its output. If it was cut short, its other groups are missing.
+finish_background() {
+  wait $! || echo "$? 0 0 0 background job" >>"$work/groups"
+  cat "$work/background.log"
+}
+
 # If a program cannot be installed, only the tests that need it fail.
 scripts/ci/install-programs.sh "$programs" ${debian_programs:-} || echo "Not all programs could be installed." >&2
 PATH=$PATH:$programs/bin

@@ -8,10 +8,12 @@ PATH=$PATH:/usr/sbin:$1/bin
 # missing PROGRAM=PACKAGE...: prints the packages whose programs are not installed.
 missing() { for pair; do command -v "${pair%=*}" >/dev/null || echo "${pair#*=}"; done; }
 
+# Without micromamba, the programs from the other sources are still installed.
+status=0
 conda=$(missing helm=kubernetes-helm actionlint=actionlint weed=seaweedfs etcdctl=etcd)
 if [[ -n $conda ]]; then
   [[ -d $1/conda-meta ]] && verb=install || verb=create
-  xargs micromamba "$verb" -q -y -p "$1" --override-channels -c conda-forge <<<"$conda"
+  xargs micromamba "$verb" -q -y -p "$1" --override-channels -c conda-forge <<<"$conda" || status=1
 fi
 
 # The test kit reads the fake timers of these runners, whose internals differ between releases. npm mostly waits for
@@ -53,3 +55,4 @@ if [[ -n $debian ]]; then
   "${apt[@]}" update
   xargs "${apt[@]}" install -y --no-install-recommends <<<"$debian" >/dev/null
 fi
+exit "$status"
