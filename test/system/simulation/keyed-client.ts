@@ -1,6 +1,6 @@
 // A plain HTTP client that gives each write an idempotency key and retries it on any node until it gets a response.
 // Occasionally it also retries a completed write, or reuses a key for a different request, which must be rejected.
-import type { ClientCommand } from '../../../src/api/commands.ts'
+import type { ClientCommand, DedupId } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { Hasher64, hashToHex } from '../../../src/lib/hash.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
@@ -102,12 +102,14 @@ export class KeyedClient implements Caller {
   }
 }
 
+export function keyDedupOf(command: ClientCommand, key: string): DedupId {
+  return { kind: 'key', key, fingerprint: hashToHex(new Hasher64().latin1(identityOf(command)).finish()) }
+}
+
 function keyedRequest(command: ClientCommand, key: string, timeoutMs: number): CommandRequest {
-  const fingerprint = hashToHex(new Hasher64().latin1(identityOf(command)).finish())
-  const once = { kind: 'key' as const, key, fingerprint }
   return {
     kind: 'command',
-    command: { ...command, dedup: once } as ClientCommand,
+    command: { ...command, dedup: keyDedupOf(command, key) } as ClientCommand,
     isUnique: true,
     isAcquired: false,
     timeoutMs,

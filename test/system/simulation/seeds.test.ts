@@ -46,7 +46,7 @@ describe('a cluster under faults keeps its guarantees', () => {
     }
     if (BURSTS.length < 9) return
     const reached = ['burst-completed', 'call-order', 'snapshot-read', 'full-batch', 'large-put', 'body-too-large']
-    expect(Object.keys(counts)).toEqual(expect.arrayContaining(reached))
+    expect(Object.keys(counts)).toEqual(expect.arrayContaining([...reached, 'late-replay', 'late-key-replay']))
   })
 
   if (IDLE.length > 0)

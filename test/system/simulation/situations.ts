@@ -71,6 +71,8 @@ export const SITUATIONS = {
   'body-too-large': 'a proxy rejected a batch as too large',
   'large-put': 'a burst wrote a value of up to 400 kB',
   'snapshot-read': 'the client library read several keys at one revision',
+  'late-replay': "a retry got its first result after 100 later entries with its session's writes",
+  'late-key-replay': 'a retry got its first result after 100 later entries with idempotency keys',
   'call-order': "the order of one client's concurrent writes to a key was checked",
   'client-death': 'a client died with an operation under way',
   transfer: 'leadership was to be handed over',

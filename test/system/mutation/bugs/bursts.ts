@@ -92,4 +92,40 @@ export const BURST_BUGS: readonly Bug[] = [
     ],
     ...SIMULATION,
   },
+  {
+    id: 'A35',
+    what: "the search for a stored result assumes that an entry has a session's sequence numbers in ascending order",
+    patches: [
+      src(
+        'kv/tables/result-page.ts',
+        '    const isMatch = reader.varint() === sequence\n',
+        'const found = reader.varint()\nif (found > sequence) return undefined\nconst isMatch = found === sequence\n',
+      ),
+    ],
+    ...SIMULATION,
+  },
+  {
+    id: 'A36',
+    what: 'a store with 128 idempotency keys evicts the oldest before it has expired',
+    patches: [
+      src(
+        'kv/tables/idempotency-table.ts',
+        'stored.expiresAtMs > nowMs || left-- === 0',
+        '(stored.expiresAtMs > nowMs && this.#keys.size < 128) || left-- === 0',
+      ),
+    ],
+    ...SIMULATION,
+  },
+  {
+    id: 'H17',
+    what: 'a follower forwards a group of 16 or more writes again if its connection breaks before the response',
+    patches: [
+      src(
+        'node/writes/writes.ts',
+        "      case 'lost':\n",
+        "case 'lost':\nif (submission.writes.length >= 16) return this.#requeue(submission)\n",
+      ),
+    ],
+    ...SIMULATION,
+  },
 ]

@@ -9,10 +9,14 @@ import type { SimulatedHttp } from '../simulated-http.ts'
 import type { Caller, Reply, Request, Workload } from '../workload.ts'
 import { BurstClient } from './burst-client.ts'
 import { SOME_KEYS, WIDE_KEYS, type BurstPlan, type CallKind, type SenderName } from './plans.ts'
+import type { Retrier } from './retrier.ts'
 import type { OrderedWrite, Wave } from './wave.ts'
 
 const LARGE_BYTES_MAX = 400_000
 const LARGE_KEYS = 2
+const HOT_KEY = 'hot'
+/** Most of its values exceed the small caches, but are cheap enough for every seed. */
+const HOT_BYTES_MAX = 60_000
 /** The writes that run beside the bursts of a wave, so that there is always something for a stale read to miss. */
 const STEADY_WRITES = 12
 
@@ -35,11 +39,18 @@ export class Bursts {
   readonly #workload: Workload
   readonly #prng: Prng
   readonly #clients: readonly [BurstClient, BurstClient]
+  readonly #retrier: Retrier
 
-  constructor(cluster: SimulatedCluster, workload: Workload, http: SimulatedHttp, prng: Prng) {
+  constructor(
+    cluster: SimulatedCluster,
+    workload: Workload,
+    { http, retrier }: { http: SimulatedHttp; retrier: Retrier },
+    prng: Prng,
+  ) {
     this.#cluster = cluster
     this.#workload = workload
     this.#prng = prng
+    this.#retrier = retrier
     const client = (name: string, readFrom: 'leader' | 'any', hasSessions: boolean): BurstClient =>
       new BurstClient(cluster, workload, prng.fork(name), { name, http, readFrom, hasSessions })
     this.#clients = [client('b1', 'leader', true), client('b2', 'any', prng.chance(3, 4))]
@@ -47,12 +58,12 @@ export class Bursts {
 
   start(wave: Wave, plans: readonly BurstPlan[]): void {
     for (const plan of plans) this.#burst(wave, plan)
-    const steady = { wave, sender: this.#sender('leader'), key: this.#keys(this.#cluster.swarm.keys) }
+    const steady = { wave, sender: this.#sender('retrier'), key: this.#keys(this.#cluster.swarm.keys) }
     for (let at = 0; at < STEADY_WRITES; at++)
       wave.after((at * wave.spanMs) / STEADY_WRITES, () => this.#call(steady, 'write', wave.timeoutMs))
   }
 
-  #burst(wave: Wave, { sender: name, kinds, calls, turns, keys }: BurstPlan): void {
+  #burst(wave: Wave, { sender: name, kinds, calls, turns, keys, isInterrupted }: BurstPlan): void {
     const { world, situations, swarm } = this.#cluster
     const prng = this.#prng
     const sender = this.#sender(name)
@@ -60,8 +71,9 @@ export class Bursts {
     // A short burst comes late in the wave, when some of the steady writes are committed.
     const startMs = ((wave.spanMs - lengthMs) * prng.between(50, 100)) / 100
     const burst = { wave, sender, key: this.#keys(prng.pick(keys ?? [swarm.keys, SOME_KEYS, WIDE_KEYS])) }
-    // Some calls give up while the rest of their batch or round continues.
-    const impatientPercent = prng.pick([0, 0, 0, 10])
+    // Some calls give up while the rest of their batch or round continues. After a timeout, a node may reject the
+    // session's next writes to that key, and the retrier would not send them again.
+    const impatientPercent = name === 'retrier' ? 0 : prng.pick([0, 0, 0, 10])
     const { timeoutMs } = wave
     situations.met('burst')
     world.note('burst', sender.name, kinds.join(), calls, turns)
@@ -71,6 +83,15 @@ export class Bursts {
           this.#call(burst, prng.pick(kinds), prng.chance(impatientPercent, 100) ? prng.pick([10, 50]) : timeoutMs)
       })
     }
+    if (isInterrupted === true && wave.hasFaults) {
+      const lastTurnMs = startMs + ((turns - 1) * lengthMs) / turns
+      wave.after(lastTurnMs + prng.between(1, 10), () => this.#breakLeaderConnection(sender.member!))
+    }
+  }
+
+  #breakLeaderConnection(member: Member): void {
+    const { network, leader } = this.#cluster
+    if (leader !== undefined) network.breakBetween(member.info.id, leader.info.id)
   }
 
   #keys(count: number): () => string {
@@ -84,10 +105,10 @@ export class Bursts {
       return { name: client.name, caller: () => client.caller, client }
     }
     const { members, leader } = this.#cluster
-    const matching = members.filter((member) => (member === leader) === (name === 'leader'))
+    const matching = members.filter((member) => (member === leader) === (name !== 'follower'))
     const candidates = matching.length > 0 ? matching : members
     const member = candidates[this.#prng.below(candidates.length)]!
-    const caller = callerOf(this.#cluster, member)
+    const caller = name === 'retrier' ? this.#retrier.callerAt(member) : callerOf(this.#cluster, member)
     return { name: member.name, caller: () => caller, member }
   }
 
@@ -103,6 +124,10 @@ export class Bursts {
     }
     const ask = (request: Exclude<Request, { kind: 'command' }>): void =>
       workload.ask(sender.name, caller, request, () => {})
+    const put = (value: Uint8Array, to: string): void => {
+      const command = { key: to, value, contentType: '', condition: NO_CONDITION, wantsPrevious: false }
+      ask({ kind: 'write', command: { op: 'put', ...command }, timeoutMs })
+    }
     if (kind === 'get') ask({ kind: 'read', key: key(), timeoutMs })
     // With this timeout, a direct read is a read-only transaction (direct-client.ts).
     else if (kind === 'direct txn') ask({ kind: 'read', key: key(), timeoutMs: 4 * Math.ceil(timeoutMs / 4) + 1 })
@@ -110,12 +135,16 @@ export class Bursts {
     else if (kind === 'write') ask(workload.writeRequest(key(), timeoutMs))
     else if (kind === 'command') workload.command(sender.name, caller, sender.client !== undefined, () => {})
     else if (kind === 'large get') ask({ kind: 'read', key: this.#largeKey(), timeoutMs })
+    else if (kind === 'hot get') ask({ kind: 'read', key: HOT_KEY, timeoutMs })
+    else if (kind === 'hot put') put(this.#paddedValue(HOT_BYTES_MAX), HOT_KEY)
     else if (kind === 'large put') {
       this.#cluster.situations.met('large-put')
-      const value = Buffer.concat([workload.value(), Buffer.alloc(this.#prng.below(LARGE_BYTES_MAX), '.')])
-      const put = { key: this.#largeKey(), value, contentType: '', condition: NO_CONDITION, wantsPrevious: false }
-      ask({ kind: 'write', command: { op: 'put', ...put }, timeoutMs })
+      put(this.#paddedValue(LARGE_BYTES_MAX), this.#largeKey())
     } else void sender.client!.call(kind, { wave, key, timeoutMs }).then(end)
+  }
+
+  #paddedValue(bytesMax: number): Uint8Array {
+    return Buffer.concat([this.#workload.value(), Buffer.alloc(this.#prng.below(bytesMax), '.')])
   }
 
   #list(member: Member, timeoutMs: number, end: (failure?: string) => void): void {

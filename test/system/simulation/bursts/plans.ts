@@ -9,15 +9,18 @@ export type CallKind =
   | 'command'
   | 'large get'
   | 'large put'
+  | 'hot get'
+  | 'hot put'
   | 'direct txn'
   | 'direct list'
   | LibraryCall
 
 /**
  * Both clients use the library, and the first reads from the leader. The leader and a follower are called directly.
- * Each call of the crowd comes from a new client, most with a session or an idempotency key.
+ * Each call of the crowd comes from a new client, most with a session or an idempotency key. The retrier
+ * sends writes to the leader, and retries them much later.
  */
-export type SenderName = 'first client' | 'second client' | 'leader' | 'follower' | 'crowd'
+export type SenderName = 'first client' | 'second client' | 'leader' | 'follower' | 'crowd' | 'retrier'
 
 export interface BurstPlan {
   readonly sender: SenderName
@@ -27,6 +30,8 @@ export interface BurstPlan {
   readonly turns: number
   /** The possible numbers of keys. By default, the burst may also use only the few keys of the seed. */
   readonly keys?: readonly [number, ...number[]]
+  /** In a wave with faults, the sender's connection to the leader breaks while the last turn is in transit. */
+  readonly isInterrupted?: boolean
 }
 
 /** Concurrent batches have some of these keys in common, but not all. */
@@ -63,6 +68,8 @@ const WAVES = {
     { sender: 'first client', kinds: ['write'], calls: 160, turns: 40, keys: [SOME_KEYS, WIDE_KEYS] },
     { sender: 'second client', kinds: ['write', 'txn'], calls: 40, turns: 40, keys: [SOME_KEYS, WIDE_KEYS] },
     { sender: prng.pick(NODES), kinds: ['write', 'write', 'get'], calls: 40, turns: 40 },
+    { sender: 'follower', kinds: ['write'], calls: prng.pick([20, 80]), turns: 1, isInterrupted: true },
+    { sender: 'retrier', kinds: ['write'], calls: 200, turns: 100, keys: [SOME_KEYS] },
   ],
   /** Write batches and log entries are large, and the window of a session is full. */
   'write volley': (prng) => [
@@ -76,6 +83,11 @@ const WAVES = {
     { sender: prng.pick(CLIENTS), kinds: ['large get'], calls: 30, turns: 2 },
     { sender: prng.pick(NODES), kinds: ['large get'], calls: 80, turns: 80 },
   ],
+  /** Many reads of one value are in progress, in memory or on disk, each time that it changes. */
+  'hot key': () => [
+    { sender: 'leader', kinds: ['hot put'], calls: 16, turns: 16 },
+    ...NODES.map((sender): BurstPlan => ({ sender, kinds: ['hot get'], calls: 120, turns: 120 })),
+  ],
   /** All kinds of call overlap. */
   mixed: (prng) => [
     { sender: prng.pick(CLIENTS), kinds: OTHER_READS, calls: 60, turns: prng.pick([1, 8, 60]) },
@@ -86,7 +98,7 @@ const WAVES = {
 
 export type WaveKind = keyof typeof WAVES
 
-/** Returns the waves of a seed in a random order. It has only one of the two that cost the most CPU time. */
+/** Returns the first waves of a seed in a random order. It has only one of the two that cost the most CPU time. */
 export function drawWaves(prng: Prng): WaveKind[] {
   const costly = prng.chance(1, 3) ? 'large values' : 'write volley'
   const left: WaveKind[] = ['read streams', 'read volleys', 'write streams', 'mixed', costly]

@@ -12,6 +12,7 @@ import { Watcher } from '../watchers.ts'
 import type { Workload } from '../workload.ts'
 import { Bursts } from './bursts.ts'
 import { drawWaves, planBursts, type WaveKind } from './plans.ts'
+import { Retrier } from './retrier.ts'
 import { Wave } from './wave.ts'
 
 /** In the first waves, the nodes and their links have no faults. Clients may still lose responses. */
@@ -64,6 +65,7 @@ export class BurstRun {
   /** All clients share it, and thereby the HTTP server of each node. */
   readonly #http: SimulatedHttp
   readonly #hasProxy: boolean
+  readonly #retrier: Retrier
   readonly #bursts: Bursts
 
   constructor(cluster: SimulatedCluster, workload: Workload, nemesis: Nemesis, prng: Prng) {
@@ -73,7 +75,8 @@ export class BurstRun {
     this.#prng = prng
     this.#http = new SimulatedHttp(cluster, prng.fork('http'))
     this.#hasProxy = prng.chance(1, 3)
-    this.#bursts = new Bursts(cluster, workload, this.#http, prng.fork('bursts'))
+    this.#retrier = new Retrier(cluster, prng.fork('retrier'))
+    this.#bursts = new Bursts(cluster, workload, { http: this.#http, retrier: this.#retrier }, prng.fork('bursts'))
   }
 
   async run(): Promise<void> {
@@ -81,6 +84,8 @@ export class BurstRun {
     const { links, members, observer } = cluster
     links.isQuiet = true
     await this.#awaitReady()
+    this.#retrier.open()
+    await this.#expect('a session opens', () => this.#retrier.isIdle)
     const watchers = ['w1', 'w2'].map((name) => new Watcher(cluster, this.#prng.fork(name), name))
     const reader = new RangeReader(cluster, this.#prng.fork('reader'), 'r1')
     for (const each of [...watchers, reader]) each.start()
@@ -90,6 +95,7 @@ export class BurstRun {
       if (this.#hasProxy && at === kinds.length - 1) this.#http.bodyBytesMax = PROXY_BYTES_MAX
       await this.#wave(kind, { hasFaults: at >= CALM_WAVES })
     }
+    await this.#wave('hot key', { hasFaults: true })
 
     this.#nemesis.stop()
     healOnly(cluster, members, this.#prng)
@@ -97,6 +103,8 @@ export class BurstRun {
     reader.stop()
     for (const watcher of watchers) watcher.move(members)
     await this.#awaitReady()
+    this.#retrier.retryAll()
+    await this.#expect('all retries return a result', () => this.#retrier.isIdle)
     const last = observer.revisionMax
     await this.#expect(`all watches reach revision ${last}`, () => watchers.every((each) => each.hasReached(last)))
   }
@@ -105,7 +113,8 @@ export class BurstRun {
     const { world, links, members, swarm } = this.#cluster
     if (world.violation !== undefined) return
     const prng = this.#prng
-    const wave = new Wave(this.#cluster, SPAN_MS, hasFaults ? prng.pick([1_000, 3_000]) : CALM_TIMEOUT_MS)
+    const timeoutMs = hasFaults ? prng.pick([1_000, 3_000]) : CALM_TIMEOUT_MS
+    const wave = new Wave(this.#cluster, { spanMs: SPAN_MS, timeoutMs, hasFaults })
     world.note('wave', kind, hasFaults ? 'with faults' : 'calm')
     this.#lag(prng.pick([10, 40, 80, 80]))
     if (hasFaults) this.#injectFaults()

@@ -15,16 +15,21 @@ export class Wave {
   /** All bursts start and end within this time. Their calls may take longer. */
   readonly spanMs: number
   readonly timeoutMs: number
+  readonly hasFaults: boolean
   readonly #cluster: SimulatedCluster
   #pending = 0
   readonly #failures: string[] = []
   /** By client, in call order. */
   readonly #writes = new Map<string, OrderedWrite[]>()
 
-  constructor(cluster: SimulatedCluster, spanMs: number, timeoutMs: number) {
+  constructor(
+    cluster: SimulatedCluster,
+    { spanMs, timeoutMs, hasFaults }: Pick<Wave, 'spanMs' | 'timeoutMs' | 'hasFaults'>,
+  ) {
     this.#cluster = cluster
     this.spanMs = spanMs
     this.timeoutMs = timeoutMs
+    this.hasFaults = hasFaults
   }
 
   get isOver(): boolean {
