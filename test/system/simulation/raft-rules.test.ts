@@ -25,7 +25,7 @@ function conductOf(world: World, ids: readonly string[]): RaftRules {
   )
 }
 
-const [A, B] = IDS
+const [A, B, C] = IDS
 const heartbeat: Message = { type: 'heartbeat', from: A, to: B, term: 4, commitIndex: 0, readRound: 0, lastIndex: 0 }
 const response: Message = { type: 'heartbeat-response', from: B, to: A, term: 4, readRound: 0, isSpaceLow: false }
 const vote = (from: string): Message => ({ type: 'request-vote-response', from, to: A, term: 4, isGranted: true })
@@ -78,6 +78,28 @@ describe('a member', () => {
     expect(world.violation).toBe(undefined)
     conduct.onSend(0, heartbeat, 600, 0)
     expect(world.violation?.message).toContain('still leads in term 4')
+  })
+
+  it.each([
+    ['its own change, for a while', 4, true, 5_000, false],
+    ['its own change, indefinitely', 4, true, 6_000, true],
+    ['its own change, without the old voters', 4, false, 1_000, true],
+    ['the change of an earlier leader', 3, true, 1_000, true],
+  ])('leads without the new voters of %s', (_, term, isOldVoterHeard, atMs, isViolation) => {
+    const world = new World()
+    const members = IDS.map((id, at) => ({ id, name: `n${at + 1}` }))
+    const joint = { index: 5, term, isWithdrawn: false, confState: { voters: [A, C], votersOutgoing: IDS } }
+    const conduct = new RaftRules(
+      world,
+      members,
+      () => ELECTION_TIMEOUT_MS,
+      () => joint,
+    )
+    for (const voter of [B, C]) conduct.onDelivered(0, vote(voter), 1)
+    conduct.onSend(0, heartbeat, 2, 4)
+    if (isOldVoterHeard) conduct.onDelivered(0, response, atMs)
+    conduct.onSend(0, heartbeat, atMs, 4)
+    expect(world.violation !== undefined).toBe(isViolation)
   })
 
   it('may acknowledge only entries that it received in this term and process, or that are committed', () => {

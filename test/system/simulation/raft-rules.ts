@@ -2,6 +2,7 @@
 // and must step down unless a majority responds (§6.2). A follower acknowledges and commits only entries that messages
 // have shown to match the leader's log (§3.5). A read index includes all that was committed when it was requested
 // (§6.4). The observer, in contrast, compares members with each other.
+import { USUAL_BACKLOG_MS_MAX } from '../../../src/node/backlog-timer.ts'
 import type { LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import type { ReadIndexRequest, ReadIndexResponse } from '../../../src/raft/messages.ts'
 import { votersWithout, type Configuration } from './configurations.ts'
@@ -177,9 +178,16 @@ export class RaftRules {
       return
     }
     const isHeard = (voter: NodeId): boolean => voter === id || (life.heardMs.get(voter) ?? -Infinity) >= sinceMs
-    const { index, isWithdrawn } = configuration
+    const { index, isWithdrawn, confState } = configuration
     const voters = votersWithout(configuration, isHeard, { isSettled: index <= committedMax, isWithdrawn })
     if (voters === undefined) return
+    // A leader that can still withdraw its own change needs only the old voters, for as long as it may wait for a new
+    // voter with a slow disk (`PeerHealth.storeTimeoutMs`).
+    const wasHeard = (voter: NodeId): boolean =>
+      voter === id || (life.heardMs.get(voter) ?? life.ledSinceMs) >= sinceMs - USUAL_BACKLOG_MS_MAX
+    const mayWithdraw = configuration.term === term && index > committedMax && confState.votersOutgoing.length > 0
+    const isWaiting = mayWithdraw && votersWithout(configuration, wasHeard) === undefined
+    if (isWaiting && votersWithout(configuration, isHeard, { isWithdrawn: true }) === undefined) return
     this.#world.violate(
       `${name} still leads in term ${term}, though only ${voters.filter(isHeard).length} of ${voters.length} were heard for ` +
         `${CONTACT_TIMEOUTS} election timeouts`,

@@ -18,8 +18,11 @@ const REGRESSIONS = IS_SEED_GIVEN ? [] : [82, 157, 5_294, 3_507_844_800]
 /** `npm test` runs the first two. */
 const SEEDS = [...seedsOr(24), ...REGRESSIONS].filter((_, at) => isWanted(at < 2))
 
+/** In this seed, a new voter that was slow crashes, so the leader waits longer before it withdraws the change. */
+const CHANGE_REGRESSIONS = IS_SEED_GIVEN ? [] : [270_101_000]
+
 /** Seeds that concentrate on membership changes. `npm test` runs the first. */
-const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
+const CHANGES = [...seedsOr(24), ...CHANGE_REGRESSIONS].filter((_, at) => isWanted(at === 0))
 
 /** Seeds in which the nodes save the cluster time. */
 const IDLE = seedsOr(4).filter(() => isWanted(false))
