@@ -9,6 +9,7 @@ import { EngineLimiter } from './disk/engine-limiter.ts'
 import { scanRows, type Engine, type EngineRow, type EngineStore } from './disk/engine.ts'
 import { readStoredMeta, recoverWrites } from './disk/stored-state.ts'
 import { corruptionAt } from './format/decode-stored.ts'
+import { SnapshotStreamError, StateCorruptionError } from './format/errors.ts'
 import { isRecordKey, KEYSPACE, keyspaceRange, META_KEY, recordKey } from './format/keys.ts'
 import { decodePointer } from './format/record-codec.ts'
 import { beginValue, sealValue } from './format/stored-value.ts'
@@ -42,6 +43,9 @@ export async function salvageState(
       for await (const chunk of snapshot.chunks()) await receiver.write(chunk)
       await receiver.finish()
       return meta
+    } catch (error) {
+      // The stream has crossed no network, so the fault is in its source.
+      throw error instanceof SnapshotStreamError ? new StateCorruptionError(where, error.message, error) : error
     } finally {
       await snapshot.close()
       await receiver.abort()

@@ -1,9 +1,11 @@
 // Verifying and salvaging an offline state. A restore runs both in a child process.
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { ByteWriter } from '../../../src/lib/bytes.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
 import { META_KEY, recordKey } from '../../../src/storage/state-db/format/keys.ts'
-import { openValue } from '../../../src/storage/state-db/format/stored-value.ts'
+import { decodeRecord, writeRecord } from '../../../src/storage/state-db/format/record-codec.ts'
+import { beginValue, openValue, sealValue } from '../../../src/storage/state-db/format/stored-value.ts'
 import { salvageState } from '../../../src/storage/state-db/salvage.ts'
 import { verifyStored } from '../../../src/storage/state-db/verify.ts'
 import { changeMeta, withDatabase } from '../../support/state-files.ts'
@@ -28,6 +30,11 @@ afterEach(() => fixture.dispose())
 const damage = ({ revision }, change) =>
   withDatabase(`${store.describe(1)}/records/0-0`, (db) => change(db, recordKey({ revision, sub: 50 })))
 const overwrite = (db, key) => db.put(key, Buffer.alloc(20, 1))
+const rewrite = (change) => async (db, key) => {
+  const writer = beginValue(new ByteWriter())
+  writeRecord(writer, { ...decodeRecord(key, await db.get(key)), ...change })
+  await db.put(key, sealValue(writer, key))
+}
 
 it('verification reports its progress', async () => {
   const reported = []
@@ -38,6 +45,8 @@ it('verification reports its progress', async () => {
 it.each([
   ['a lost record', (db, key) => db.del(key)],
   ['a damaged record', overwrite],
+  ['an intact record of another key in place', rewrite({ key: 'other' })],
+  ['an intact record with another value in place', rewrite({ value: Buffer.from('other') })],
 ])('a state with %s of a current value is neither accepted nor salvaged', async (_, change) => {
   await damage(latest, change)
   await expect(verifyStored(store, 1, 'here', options)).rejects.toMatchObject({ code: 'STATE_CORRUPTION' })
