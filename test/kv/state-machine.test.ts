@@ -1,5 +1,6 @@
 // Puts, deletes, conditions and compaction. Each test covers one rule, and the model test covers their combinations.
 import { afterEach, describe, expect, test, vi } from 'vitest'
+import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import type { GroupTag } from '../../src/api/log-entries.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'
@@ -329,4 +330,9 @@ describe('the prefetch of an entry', () => {
     replica.entry([])
     expect(replica.reads).toEqual([])
   })
+})
+
+test('apply stops at a cluster version that this release does not know, instead of applying entries differently', () => {
+  const replica = new Replica()
+  expect(() => replica.do({ op: 'raise-version', version: CLUSTER_VERSION_MAX + 1 })).toThrow(/supports at most/)
 })
