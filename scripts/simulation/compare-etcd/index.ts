@@ -42,11 +42,12 @@ let known = 0
 let revision = 1
 let compacted = 0
 try {
-  for (let done = 0; done < operations && differences < DIFFERENCES_MAX; done++) {
+  for (let done = 0; done < operations; done++) {
     const operation = draw.operation(revision, compacted)
     // A watch has no natural end, so it ends with the event of this put.
     if (operation.op === 'watch') await compare({ op: 'put', key: operation.range.from, value: 'end', lease: 0 })
     await compare(operation)
+    if (differences >= DIFFERENCES_MAX) break
   }
 } finally {
   await Promise.all([etcd.close(), quorate.close()])
