@@ -24,7 +24,7 @@ import { runPart } from './run-part.ts'
 import { findEtcd } from './systems/etcd.ts'
 import { baselineIn, quorate } from './systems/quorate.ts'
 
-/** The settings of the published results. */
+/** Published results need at least these rounds, faults and warm-up. */
 const DEFAULT = { rounds: 7, seconds: 2, faults: 7, 'warm-up': 100, churn: 10_000, minutes: 65 }
 const SHORT = { ...DEFAULT, rounds: 1, seconds: 1, faults: 3, 'warm-up': 10 }
 
@@ -56,7 +56,7 @@ const RUNS = {
 const HELP = `npm run bench -- [options]
 
 Measures a cluster of Quorate on this machine, and one of etcd if it is installed, in turns and with fresh data. Prints the
-results, and writes results.md and results.json to a folder. Without options it measures what docs/internals/benchmarks.md publishes.
+results, and writes results.md and results.json to a folder. Without options it runs the parts that docs/internals/benchmarks.md publishes.
 
   --publish        also write docs/internals/benchmarks.json, and generate the page, its chart and the README's tables
   --minutes N      time limit of the whole run (${DEFAULT.minutes})

@@ -37,7 +37,7 @@ export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
   ],
   ['put-clients', { name: 'Put, 64 clients', scenario: 'put', clients: 64, ...after(40_000, 2_400) }],
   ['get-clients', { name: 'Get, 64 clients', scenario: 'get', clients: 64, ...after(60_000, 3_500) }],
-  ['free-lock', { name: 'Take and release a free lock', scenario: 'lock', clients: 1, ...after(10_000, 220) }],
+  ['free-lock', { name: 'Take and release a free lock', scenario: 'lock', clients: 1, ...after(5_000, 220) }],
   ['cold-lock', { name: 'A free lock on a cold cluster', scenario: 'lock', clients: 1, ...COLD }],
   [
     'contended-lock',
@@ -45,7 +45,7 @@ export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
   ],
   [
     'transactions',
-    { name: '8 clients update one key in transactions', scenario: 'counter', clients: 8, ...after(5_000, 180) },
+    { name: '8 clients update one key in transactions', scenario: 'counter', clients: 8, ...after(6_000, 180) },
   ],
   ['fan-out', { name: 'A change reaches 300 clients', scenario: 'fan-out', clients: 300, ...after(300, 40) }],
   ['idle', { name: '300 idle clients with a lease and a watch', scenario: 'idle', clients: 300, ...after(12, 1) }],

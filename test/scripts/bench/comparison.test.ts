@@ -89,6 +89,21 @@ test('each store is warmed up until it has done the same number of operations, h
   expect(failures).toEqual([expect.stringMatching(/^warm-up of row 1, rate 0, .*no operation completed/)])
 })
 
+test('the stores take turns in the warm-up, so that none waits for the whole warm-up of another', async () => {
+  const order: string[] = []
+  const trials = Object.entries({ a: 34, b: 20 }).map(([name, rate]): Trial => {
+    const measured = trialOf(subjectOf(name), rates(1))
+    const drive = async (pass) => {
+      if (pass.onStart !== undefined) return measured.drive(pass)
+      order.push(name)
+      return resultOf(rate)
+    }
+    return { ...measured, drive }
+  })
+  await compare(1, trials)
+  expect(order.join('')).toBe('abbabbab')
+})
+
 test('the factor scales the warm-up and its budget', () => {
   const [context, warmUp] = [{ warmUpFactor: 0.1, seconds: 2 } as BenchContext, { operations: 995, perSecond: 20 }]
   expect([warmUpOperations(context, warmUp), warmUpSeconds(context, warmUp)]).toEqual([100, 6])

@@ -50,6 +50,13 @@ export interface RoundOptions {
   readonly settles?: boolean
 }
 
+interface Warming {
+  readonly trial: Trial
+  readonly label: string
+  /** The operations that its warm-up still needs. */
+  left: number
+}
+
 interface Turn {
   readonly round: number
   readonly seconds: number
@@ -88,16 +95,17 @@ export class Comparison {
     const settle = async ({ subject }: Trial): Promise<void> => {
       if (settles) await waitUntilIdle(subject.system, SETTLE_MS_MAX)
     }
+    const warming: Warming[] = []
     for (const { name, trials: row } of workloads) {
       for (const trial of row.filter((candidate) => candidate !== undefined)) {
         const label = `${name}, ${trial.subject.name}, ${trial.generator}`
         this.#labels.set(trial, label)
         trials.add(trial)
-        if (operations === 0) continue
-        await this.attempts.make(`warm-up of ${label}`, () => this.#warmUp(trial, label, operations))
-        await settle(trial)
+        if (operations > 0) warming.push({ trial, label, left: operations })
       }
     }
+    await this.#warmUp(warming)
+    for (const { trial } of warming) await settle(trial)
     for (let round = 0; round < this.#context.rounds; round++) {
       for (const trial of round % 2 === 0 ? [...trials] : [...trials].toReversed()) {
         const what = `round ${round + 1}: ${this.#labels.get(trial)!}`
@@ -131,24 +139,45 @@ export class Comparison {
     }
   }
 
+  /**
+   * The trial that is furthest behind takes the next pass, so that all finish together. A Node.js process that waited
+   * for the others' whole warm-up would be slow again in the first rounds.
+   */
+  async #warmUp(all: readonly Warming[]): Promise<void> {
+    const attempt = (warming: Warming, work: () => Promise<void>) =>
+      this.attempts.make(`warm-up of ${warming.label}`, () =>
+        work().catch((error: unknown) => {
+          warming.left = 0
+          throw error
+        }),
+      )
+    for (const warming of all) await attempt(warming, () => this.#checkedPasses(warming))
+    for (;;) {
+      const [behind] = all.toSorted((a, b) => b.left - a.left)
+      if (behind === undefined || behind.left <= 0) return
+      await attempt(behind, () => this.#pass(behind))
+    }
+  }
+
   /** Records the history during the warm-up, so that its clients do not affect a measurement. */
-  async #warmUp(trial: Trial, label: string, count: number): Promise<void> {
-    const { name, system, dialect } = trial.subject
+  async #checkedPasses(warming: Warming): Promise<void> {
+    const { name, system, dialect } = warming.trial.subject
+    if (dialect === undefined) return
+    const load = async (): Promise<void> => {
+      for (let pass = 0; pass < CHECKED_PASSES && warming.left > 0; pass++) await this.#pass(warming)
+    }
     const { urls } = await system.leaderFirst()
-    let done = 0
-    const load = async (passesMax: number): Promise<void> => {
-      for (let pass = 0; pass < passesMax && done < count; pass++) {
-        this.#context.progress(`warming up: ${label}: ${whole(done)} of ${whole(count)}`)
-        const { operations } = await trial.drive({ urls, seconds: this.#context.seconds, seed: 0, hasLeadIn: false })
-        if (operations === 0) throw new Error('no operation completed')
-        done += operations
-      }
-    }
-    if (dialect !== undefined) {
-      const history = await checkBeside(urls, label, load(CHECKED_PASSES), { dialect, pauseMs: HISTORY_PAUSE_MS })
-      this.#checked.set(name, (this.#checked.get(name) ?? 0) + history.operations)
-    }
-    await load(Infinity)
+    const history = await checkBeside(urls, warming.label, load(), { dialect, pauseMs: HISTORY_PAUSE_MS })
+    this.#checked.set(name, (this.#checked.get(name) ?? 0) + history.operations)
+  }
+
+  async #pass(warming: Warming): Promise<void> {
+    const { trial, label } = warming
+    this.#context.progress(`warming up: ${label}: ${whole(warming.left)} operations left`)
+    const { urls } = await trial.subject.system.leaderFirst()
+    const { operations } = await trial.drive({ urls, seconds: this.#context.seconds, seed: 0, hasLeadIn: false })
+    if (operations === 0) throw new Error('no operation completed')
+    warming.left -= operations
   }
 
   /** An invalid measurement is reported and taken again, once. */
