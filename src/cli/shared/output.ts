@@ -64,7 +64,7 @@ export function exitCodeOf(error: ClientError): number {
 }
 
 const NO_NODE =
-  'is a node running there? Start a cluster with quorate dev, select another with --endpoints, or wait for it with --timeout 30s'
+  'is a node running there? quorate status shows whether a majority is up. Start a cluster with quorate dev, select another with --endpoints, or wait for it with --timeout 30s'
 const NO_MAJORITY = 'a majority of the nodes must be up; quorate status shows which ones are'
 const LATER = 'try again later, or allow more time with --timeout'
 

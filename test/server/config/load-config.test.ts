@@ -206,6 +206,12 @@ describe('an error names its source and the remedy', () => {
     ])
   })
 
+  it('names null, even for a secret setting', () => {
+    expect(problems(() => load({ config: file({ 'cluster-token': null }) }))).toEqual([
+      expect.stringMatching(/must be a string, not null$/),
+    ])
+  })
+
   it('rejects a value of the wrong type in the file', () => {
     const config = file({ 'cluster-token': 7, 'cache-size': true, 'heartbeat-ms': 1.5 })
     expect(problems(() => load({ config }))).toEqual([
