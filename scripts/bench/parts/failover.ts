@@ -115,7 +115,6 @@ const clientTable = (rows: readonly ClientRow[]): Table => ({
 
 const loadTable = (rows: readonly Row[]): Table => ({
   title: 'Writes during the faults',
-  isDetail: true,
   head: ['', 'Store', 'Writes per second', 'Errors'],
   rows: rows.map(({ fault, store, rate, successes, errors }) => [
     fault,

@@ -46,7 +46,7 @@ export function barChart({ title, subtitle, legend, groups }: BarChart): string 
       elements.push(
         rectangle(PLOT.left, top, median * scale, order),
         line(PLOT.left + min * scale, middle, PLOT.left + max * scale, middle, '#222'),
-        text(PLOT.left + max * scale + 5, middle + 4, label, 'font-size="11"'),
+        text(PLOT.right + 10, middle + 4, label, 'font-size="11"'),
       )
       top += BAR
     }

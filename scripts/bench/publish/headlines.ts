@@ -30,7 +30,7 @@ export const workloadHeadlines = (results: BenchResults): Headline[] =>
 
 /** Costs that do not depend on a client library. */
 export function clusterHeadlines(results: BenchResults): Headline[] {
-  const idle = rowsOf(mainTable(results, 'idle'), '').filter(({ name }) => /idle/i.test(name))
+  const idle = rowsOf(mainTable(results, 'idle'), '').filter(({ name }) => /idle|^Restart/i.test(name))
   return [
     ...idle.map(({ name, cell, ratioTo }) => ({
       name: name.split(', ')[0]!,
