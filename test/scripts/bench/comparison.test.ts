@@ -98,7 +98,7 @@ test('the stores take turns in the warm-up, so that none waits for the whole war
       order.push(name)
       return resultOf(rate)
     }
-    return { ...measured, drive }
+    return { subject: measured.subject, generator: '', isWrite: false, drive }
   })
   await compare(1, trials)
   expect(order.join('')).toBe('abbabbab')
