@@ -1,5 +1,6 @@
 // A loopback HTTP server that responds like a node, or misbehaves as scripted: it can reject, reset, truncate, stall or
 // send garbage.
+import { once } from 'node:events'
 import {
   createServer,
   type IncomingHttpHeaders,
@@ -7,7 +8,7 @@ import {
   type Server,
   type ServerResponse,
 } from 'node:http'
-import type { AddressInfo, Socket } from 'node:net'
+import { connect, createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net'
 import { ERRORS, type ErrorCode } from '../../src/api/errors.ts'
 import { BATCH_TYPE, foundEverywhere } from './batch-responses.ts'
 
@@ -105,12 +106,18 @@ export class ScriptedNode {
   }
 }
 
-/** An address that refuses connections. */
+/**
+ * An address that refuses connections. Its port is the local end of a connection that stays open, because the kernel
+ * could give a free port to a server of another test.
+ */
 export async function refusedEndpoint(): Promise<string> {
-  const cluster = await ScriptedCluster.start(['gone'])
-  const [url] = cluster.endpoints
-  await cluster[Symbol.asyncDispose]()
-  return url!
+  const host = '127.0.0.1'
+  const server = createTcpServer((accepted) => accepted.unref()).listen(0, host)
+  await once(server, 'listening')
+  const socket = connect({ host, port: (server.address() as AddressInfo).port, localAddress: host })
+  await Promise.all([once(socket, 'connect'), once(server, 'connection')])
+  server.close()
+  return `http://${host}:${socket.unref().localPort!}`
 }
 
 // --------------------------------------------------------------------------------------------------------------- steps
