@@ -42,6 +42,7 @@ const RELEASED_OPERATIONS = {
   ],
   '7': [],
   '8': ['30 lease-claim alone: lease'],
+  '9': [],
 }
 const RELEASED_LIMITS = {
   commandKeysMax: 50_000,
@@ -76,6 +77,7 @@ const RELEASED_LIMITS = {
   reservedResultBytes: 16_777_216,
   reservedIdempotencyKeys: 10_000,
   deletionsBytesMax: 67_108_864,
+  deletionsBytesMaxV9: 134_217_728,
 }
 const LATEST_RELEASED = Math.max(...Object.keys(RELEASED_OPERATIONS).map(Number))
 
