@@ -203,6 +203,11 @@ describe('identifies the cause', () => {
       { cluster: { clusterVersion: 3, members: [...away.slice(0, 2), { ...away[2], version: null, supports: null }] } },
       ['problem: n3 is unreachable'],
     ],
+    [
+      'different releases',
+      { cluster: { members: four.slice(0, 3).map((one, at) => ({ ...one, version: at === 0 ? '0.10.0' : '0.9.0' })) } },
+      ['note: the members run 0.9.0 and 0.10.0'],
+    ],
     ['an unfinished upgrade', { cluster: { clusterVersion: 3 } }, ['note: the upgrade is not finished']],
     [
       'a certificate that expires',

@@ -6,6 +6,7 @@ import { ClientError } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { splitNames, type CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable, warn, writeJson } from '../shared/output.ts'
+import { releasesOf } from '../shared/releases.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { storesOf, waitForStores } from '../stores/store-health.ts'
@@ -103,11 +104,7 @@ function nextVersion({ clusterVersion, members }: ClusterStatus): number | undef
 const supportsVersion = ({ supports }: MemberStatus, version: number): boolean => (supports ?? 0) >= version
 
 /** The newest release that a member reports. Several releases can have the same cluster version. */
-const newestRelease = (members: readonly MemberStatus[]): string | undefined =>
-  members
-    .flatMap(({ version }) => version ?? [])
-    .sort((one, other) => one.localeCompare(other, 'en', { numeric: true }))
-    .at(-1)
+const newestRelease = (members: readonly MemberStatus[]): string | undefined => releasesOf(members).at(-1)
 
 /** A member that is down counts too, because it is the most likely to have missed an upgrade. */
 function releaseDifference(members: readonly MemberStatus[]): string | undefined {
