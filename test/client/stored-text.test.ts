@@ -14,6 +14,7 @@ afterAll(() => cluster.close())
 /** A Standard Schema that rejects the values for which `convert` throws. */
 const schema = (convert) => ({ '~standard': { validate: (value) => ({ value: convert(value) }) } })
 const onlyNumbers = (convert) => (value) => (typeof value === 'number' ? convert(value) : expect.unreachable())
+const joining = (separator) => (value) => (typeof value === 'string' ? value : value.join(separator))
 
 async function read(convert, key, text) {
   await client.deleteRange({ prefix: 'app/' })
@@ -35,6 +36,10 @@ const CASES = [
   ['a formatted number', '1.10', onlyNumbers(String), '1.1'],
   ['a length', '1.10', (value) => (typeof value === 'number' ? `${value}px` : value), '1.1px'],
   ['a list', '["a","b"]', (value) => (Array.isArray(value) ? value : value.split(',')), ['a', 'b']],
+  ['a joined list', '["a","b"]', joining(','), 'a,b'],
+  ['a joined list', '["a"]', joining(' '), 'a'],
+  ['a joined list', '[]', joining(' '), ''],
+  ['a joined list or a fallback', '["a"]', (value) => (Array.isArray(value) ? value.join() : 'none'), 'a'],
 ]
 
 describe.each(CASES)('a schema that makes %s of %s', (_, text: string, convert, expected) => {

@@ -158,6 +158,8 @@ const CORRECT = [
   ...eachScope({}, { prefix: '' }, { prefix: 'k', from: undefined }, { from: '', to: undefined }),
   () => first(client.list()),
   () => client.count(),
+  () => client.add('n', undefined, { note: 'a visit' }),
+  () => client.counter('n').add(undefined, { timeoutMs: 1_000 }),
   () => Promise.all([client.add('n'), client.counter('n').add(), client.transaction((tx) => tx.add('n'))]),
   () => first(client.list(undefined, { prefix: 'k' })),
   () => client.watch({ key: 'k', prefix: undefined }).close(),

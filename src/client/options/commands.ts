@@ -77,9 +77,9 @@ export function addCommand(key: Key, by: bigint | number): AddCommand {
   return { op: 'add', key: name, by: number, condition: NO_CONDITION }
 }
 
-/** Checks the arguments of an `add` method. A default parameter cannot tell an undefined amount from an omitted one. */
+/** Warns if the last argument of `add` is an undefined amount. Before options, undefined is the way to omit it. */
 export function checkAmount(given: IArguments, position: number): void {
-  if (given.length > position && given[position] === undefined) warnOfMisuse('UNDEFINED_AMOUNT')
+  if (given.length === position + 1 && given[position] === undefined) warnOfMisuse('UNDEFINED_AMOUNT')
 }
 
 /** Converts range options to a key range. With no prefix and no bounds, the range covers all keys. */

@@ -259,8 +259,12 @@ async function isAltered(
   text: string,
 ): Promise<boolean> {
   if (typeof candidate === 'string' || typeof value === 'number' || typeof value === 'boolean') return false
-  // oxlint-disable-next-line typescript/no-base-to-string -- this is what such a schema does
-  if (typeof candidate !== 'number') return typeof value === 'string' && value !== text && value === String(candidate)
+  if (typeof candidate !== 'number') {
+    // oxlint-disable-next-line typescript/no-base-to-string -- this is what such a schema does
+    if (value === text || value !== String(candidate)) return false
+    // A schema that joins a list can have the same result, but does not convert an arbitrary object.
+    return isDeepStrictEqual(await check({ toString: () => value }), { value })
+  }
   if (typeof value === 'bigint') return !Number.isSafeInteger(candidate)
   // The schema may transform the string further, so its result need not be a string.
   return String(candidate) !== text && isDeepStrictEqual(await check(String(candidate)), { value })
