@@ -31,7 +31,7 @@ export interface Purges {
   /** The log index of the latest purge, or 0 if there has been none. */
   readonly lastIndex: number
   /** The purge that erased the value of this record, if any. The `value` of such a record must not be used. */
-  of(record: KeyRecord): Purge | undefined
+  of(record: Pick<KeyRecord, 'key' | 'at' | 'value'>): Purge | undefined
 }
 
 export class PurgeIndex implements Purges {
@@ -58,7 +58,7 @@ export class PurgeIndex implements Purges {
     return copy
   }
 
-  of({ key, at, value }: KeyRecord): Purge | undefined {
+  of({ key, at, value }: Pick<KeyRecord, 'key' | 'at' | 'value'>): Purge | undefined {
     if (this.#lastIndex === 0 || value === undefined) return undefined
     const purge = this.#byKey.get(key)
     return purge !== undefined && compareIds(at, purge.before) < 0 ? purge : undefined

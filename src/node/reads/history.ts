@@ -30,14 +30,14 @@ export interface HistoryPart {
 /**
  * Reads one page of history, using one of two strategies. Reading by key must first scan the range, unless the store
  * has a saved cursor for this page. Reading by revision must also scan the changes of all other keys. Each strategy is
- * tried with a small budget before either is run to completion.
+ * tried with a small budget before either is run to completion. The caller must remove purged values.
  */
 export async function historyPage(view: StateView, store: StateStore, request: HistoryRequest): Promise<HistoryPart> {
   const { range, limit, since } = request
   const below = request.below ?? { revision: view.revision + 1, sub: 0 }
   const query = { range, below, since, recordsMax: limit, bytesMax: LIMITS.pageBytesMax }
   const partOf = ({ records, isMore }: ChangesPage): HistoryPart => ({
-    changes: records.map((record) => changeOf(record, request, store)),
+    changes: records.map((record) => changeOf(record, request)),
     rest: isMore ? records.at(-1)!.at : undefined,
   })
   if (below.revision <= view.compactRevision) {
@@ -92,7 +92,7 @@ async function byRevision(
       if (page === undefined) throw compacted(next.revision, store.meta.compactRevision)
       for (const record of page.records)
         if (compareIds(record.at, end) < 0 && isInRange(request.range, record.key))
-          latest.add(changeOf(record, request, store))
+          latest.add(changeOf(record, request))
       budget.records -= page.records.length
       next = { revision: page.through + 1, sub: page.nextSub ?? 0 }
     }
@@ -136,12 +136,8 @@ class LatestChanges {
 
 const sizeOf = ({ key, value }: HistoryChange): number => key.length + (value?.length ?? 0)
 
-function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }: StateStore): HistoryChange {
+function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest): HistoryChange {
   const { at, key, value, contentType, createRevision, version, lease, origin } = record
-  if (purges.of(record) !== undefined) {
-    const erased = { isDeletion: false, isErased: true, bytes: 0, value: undefined }
-    return { at, key, ...erased, contentType, createRevision, version, lease, origin }
-  }
   const [bytes, isDeletion, shown] = [value?.length ?? 0, value === undefined, wantsValues ? value : undefined]
   return { at, key, isDeletion, bytes, value: shown, contentType, createRevision, version, lease, origin }
 }

@@ -4,6 +4,7 @@ import { QuorateError } from '../../api/errors.ts'
 import type { Purge, Purges } from '../../kv/history/purges.ts'
 import type { KeyRecord, Revision } from '../../kv/types.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
+import type { HistoryChange } from '../facade.ts'
 import type { ListItem, ListPage } from '../ports.ts'
 
 /** Given a purged record, returns the first revision from which its key can be read and watched. */
@@ -32,4 +33,10 @@ export function withoutPurged(purges: Purges, page: ListPage, keysOnly: boolean)
     return { kind: 'record', record }
   }
   return { items: page.items.map(checked), rest: page.rest }
+}
+
+/** The history keeps a purged change, without its value. */
+export function erasedIfPurged(purges: Purges, change: HistoryChange): HistoryChange {
+  const isPurged = !change.isDeletion && purges.of({ key: change.key, at: change.at, value: EMPTY_BYTES }) !== undefined
+  return isPurged ? { ...change, isErased: true, bytes: 0, value: undefined } : change
 }
