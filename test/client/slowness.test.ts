@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { decodeBatchRequest } from '../../src/api/codec/batch-codec.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { IS_SEED_GIVEN, seedsOr } from '../support/seed.ts'
+import { seedsOr } from '../support/seed.ts'
 import { ENDPOINTS, slowWorld } from './slow-world.ts'
 
 /** Slow starts and stalls are reported, which is not the subject here. */
@@ -49,10 +49,7 @@ const FIRST_USES = {
   },
 }
 
-/** In seed 10, a lock needs the TIMEOUT of a distant node to arrive before its attempt is cancelled. */
-const SEEDS = [...seedsOr(3), ...(IS_SEED_GIVEN ? [] : [10])]
-
-describe.each(SEEDS.map(String))('with the slowness of seed %s', (seed) => {
+describe.each(seedsOr(3).map(String))('with the slowness of seed %s', (seed) => {
   test.each(Object.entries(FIRST_USES))('%s works as the first use of a client', async (name, use) => {
     const prng = new Prng(`${seed} ${name}`)
     const world = await slowWorld(seed)

@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { encodeCommand, encodeEntry } from '../../../src/api/codec/command-codec.ts'
 import { NO_CONDITION, type Command, type PutCommand } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
+import { rangeOfKey } from '../../../src/api/ranges.ts'
 import { initialMeta } from '../../../src/kv/index.ts'
 import type { KvMeta } from '../../../src/kv/types.ts'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
@@ -68,6 +69,16 @@ describe('the oracle', () => {
     oracle.onRead('n1', 'a', oracle.model.live.get('a'), 2)
     expect(oracle.changesOf(2).map(({ key }) => key)).toEqual(['a'])
     expect(world.violation).toBe(undefined)
+  })
+
+  it('evaluates the comparisons of a read-only transaction in each state', () => {
+    const { oracle, apply } = observed()
+    const before = { ...oracle.model.state }
+    apply([put('a', 'v1')])
+    const exists = { range: rangeOfKey('a'), target: 'version', operator: '>', operand: 0 }
+    const txn = { op: 'txn', compares: [exists], success: [], failure: [] }
+    const results = [before, oracle.model.state].map((state) => oracle.model.readIn(state, txn, Infinity))
+    expect(results).toMatchObject([{ succeeded: false }, { succeeded: true }])
   })
 
   it('detects a response with the wrong revision, and one from before the call', () => {

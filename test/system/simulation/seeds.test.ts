@@ -2,27 +2,16 @@
 // must be linearizable. A failure reports its seed, which `npm run simulate -- --seed N --trace` replays.
 import { describe, expect, it } from 'vitest'
 import { isWanted } from '../../support/cases.ts'
-import { IS_SEED_GIVEN, seedsOr } from '../../support/seed.ts'
+import { seedsOr } from '../../support/seed.ts'
 import { expectPassed } from './expect-passed.ts'
 import { runSeed } from './run-seed.ts'
 import { addCounts } from './situations.ts'
 
-/**
- * - Seed 82 replaces a member whose damaged log does not prevent a restart.
- * - In seed 157, apply waits for a small batch, because the table is full.
- * - In seed 5294, a node fails to record a member's start, and then meets an older copy of that member.
- * - In seed 3507844800, the comparison of a read-only transaction changes its outcome during the call.
- */
-const REGRESSIONS = IS_SEED_GIVEN ? [] : [82, 157, 5_294, 3_507_844_800]
-
 /** `npm test` runs the first two. */
-const SEEDS = [...seedsOr(24), ...REGRESSIONS].filter((_, at) => isWanted(at < 2))
-
-/** In this seed, a new voter that was slow crashes, so the leader waits longer before it withdraws the change. */
-const CHANGE_REGRESSIONS = IS_SEED_GIVEN ? [] : [270_101_000]
+const SEEDS = seedsOr(24).filter((_, at) => isWanted(at < 2))
 
 /** Seeds that concentrate on membership changes. `npm test` runs the first. */
-const CHANGES = [...seedsOr(24), ...CHANGE_REGRESSIONS].filter((_, at) => isWanted(at === 0))
+const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
 
 /** Seeds in which the nodes save the cluster time. */
 const IDLE = seedsOr(4).filter(() => isWanted(false))

@@ -1,13 +1,18 @@
 // Seeds with slowness that never ends. `npm run simulate -- --slow` runs any number of them.
-import { it } from 'vitest'
-import { IS_SEED_GIVEN, seedsOr } from '../../../support/seed.ts'
+import { expect, it } from 'vitest'
+import { seedsOr } from '../../../support/seed.ts'
 import { runSeedTwice } from '../determinism.ts'
 import { expectPassed } from '../expect-passed.ts'
 import { runSeed } from '../run-seed.ts'
 
-/** Seed 176 bootstraps a cluster whose disks and links are all as slow as allowed. */
-const SEEDS = [...seedsOr(6), ...(IS_SEED_GIVEN ? [] : [176])]
-
-it.each(SEEDS)('a slow cluster keeps working: seed %i', async (seed) => {
+it.each(seedsOr(6))('a slow cluster keeps working: seed %i', async (seed) => {
   expectPassed(await (seed === 2 ? runSeedTwice : runSeed)(seed, { isSlow: true }), '--slow ')
+})
+
+it('a cluster bootstraps with the slowest disks, before its links lose messages', async () => {
+  const result = await runSeed(176, { isSlow: true })
+  const { slowness, network } = result.swarm
+  expect(slowness.machines.map(({ syncMsMax }) => syncMsMax)).toEqual([1_000, 1_000, 1_000])
+  expect(network.lossPerMille).toBeGreaterThan(100)
+  expectPassed(result, '--slow ')
 })
