@@ -10,26 +10,25 @@ import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 
 /**
- * Builds the read phase by replacing each write with a read of the values that it would return. Results keep their
- * positions.
+ * Builds the read phase by replacing each write with a read of the values that it would return. Other writes are
+ * omitted, so this phase needs no permission that the transaction does not need.
  */
 export const readPhase = (txn: TxnCommand): TxnCommand => ({
   ...txn,
-  success: txn.success.map(readingOperation),
-  failure: txn.failure.map(readingOperation),
+  success: txn.success.flatMap((operation) => readingOperation(operation) ?? []),
+  failure: txn.failure.flatMap((operation) => readingOperation(operation) ?? []),
 })
 
-export const readOfKey = (key: KeyString): TxnGet => ({ ...COUNT, range: rangeOfKey(key), limit: 1, countOnly: false })
+const READ = { op: 'get', limit: 1, reverse: false, keysOnly: false, countOnly: false } as const
 
-/** A cheap placeholder for operations that return no values. */
-const COUNT: TxnGet = { op: 'get', range: rangeOfKey('\0'), limit: 0, reverse: false, keysOnly: false, countOnly: true }
+export const readOfKey = (key: KeyString): TxnGet => ({ ...READ, range: rangeOfKey(key) })
 
-function readingOperation(operation: TxnOperation): TxnOperation {
+function readingOperation(operation: TxnOperation): TxnOperation | undefined {
   if (operation.op === 'get') return operation
   if (operation.op === 'txn') return readPhase(operation)
   const [range, ...others] = rangesOf(operation, ({ reveals }) => reveals === 'entries')
   assert(others.length === 0, `${operation.op} returns entries for several keys, so it cannot be split`)
-  return range === undefined ? COUNT : { ...COUNT, range, limit: 1, countOnly: false }
+  return range && { ...READ, range }
 }
 
 /** Returns the keys and ranges of an operation whose use matches `isWanted`. */
@@ -44,6 +43,7 @@ function rangesOf(operation: TxnOperation, isWanted: (use: KeyAccess) => boolean
 
 /** Returns whether the branches taken contain only reads, in which case no write phase is needed. */
 export function isCompleteResult(txn: TxnCommand, { succeeded, results }: TxnResult): boolean {
+  // The results have the positions of their operations up to the first write.
   return branchOf(txn, succeeded).every((operation, at) => {
     const result = results[at]!
     return (
@@ -69,11 +69,14 @@ export function writePhase(txn: TxnCommand, seen: TxnResult): WritePhase | undef
   /** For each operation in the branch, whether the read phase produced its complete result. */
   const hasResult: boolean[] = []
   const written: KeyRange[] = []
-  for (const [at, operation] of branchOf(txn, succeeded).entries()) {
+  const branch = branchOf(txn, succeeded)
+  const unmatched = seen.results.values()
+  const readResults = branch.map((operation) => readingOperation(operation) && unmatched.next().value)
+  for (const [at, operation] of branch.entries()) {
     if (operation.op === 'txn') return undefined
     const read = valueReadOf(operation)
     if (read !== undefined) {
-      const found = seen.results[at]
+      const found = readResults[at]
       // If the read was truncated, changes after its last entry would go undetected.
       if (found?.kind !== 'range' || found.isMore) return undefined
       if (written.some((range) => overlap(range, read.range))) return undefined
@@ -94,8 +97,8 @@ export function writePhase(txn: TxnCommand, seen: TxnResult): WritePhase | undef
       const done = succeeded ? outcome : outcome.results[0]
       if (!outcome.succeeded || done?.kind !== 'txn' || done.succeeded !== succeeded) return undefined
       const left = done.results.values()
-      const results = seen.results.map((found, at) =>
-        hasResult[at]! ? found : withPrevious(left.next().value!, found),
+      const results = readResults.map((found, at) =>
+        hasResult[at]! ? found! : withPrevious(left.next().value!, found),
       )
       return { ...seen, revision: outcome.revision, results }
     },
@@ -108,15 +111,15 @@ const branchOf = ({ success, failure }: TxnCommand, succeeded: boolean): readonl
 /** Returns the read that fetches the values in this operation's result, if it has any. */
 function valueReadOf(operation: TxnOperation): TxnGet | undefined {
   const read = readingOperation(operation)
-  return read.op === 'get' && !read.countOnly ? read : undefined
+  return read?.op === 'get' && !read.countOnly ? read : undefined
 }
 
 const withoutPrevious = (operation: TxnOperation): TxnOperation =>
   'wantsPrevious' in operation ? { ...operation, wantsPrevious: false } : operation
 
 /** Adds the replaced entry to the result of a put or delete with `wantsPrevious`. */
-function withPrevious(result: TxnOperationResult, found: TxnOperationResult): TxnOperationResult {
-  if ((result.kind !== 'put' && result.kind !== 'deleted') || found.kind !== 'range') return result
+function withPrevious(result: TxnOperationResult, found: TxnOperationResult | undefined): TxnOperationResult {
+  if ((result.kind !== 'put' && result.kind !== 'deleted') || found?.kind !== 'range') return result
   return { ...result, previous: found.entries[0] }
 }
 
