@@ -1,6 +1,7 @@
 // A node's audit log, up to the sink.
 import { expect, it } from 'vitest'
 import { AuditLog } from '../../src/node/auth/audit.ts'
+import { tokenFor } from '../support/tokens.ts'
 
 it('a flood of denied requests is counted and does not displace other lines', () => {
   const lines = []
@@ -13,4 +14,15 @@ it('a flood of denied requests is counted and does not displace other lines', ()
   nowMs = 1_000
   refuse()
   expect(lines.slice(100)).toMatchObject([{ op: 'gap', lines: 4_900 }, { op: 'request' }])
+})
+
+it('tells the creation of a token from its revocation', () => {
+  const lines = []
+  const audit = new AuditLog({ write: (line) => lines.push(line) }, { now: () => 0 }, 1)
+  const created = tokenFor('shop')
+  const changes = [created, { ...created, token: null }, { kind: 'account', name: 'shop', account: null }]
+  const groups = [{ tag: { number: 1 }, commands: [{ op: 'auth', changes }] }]
+  audit.onApplied({ id: { index: 2 }, batch: { groups }, results: [[{ kind: 'auth-changed', revision: 1 }]] })
+  const token = `token ${created.id}`
+  expect(lines).toMatchObject([{ on: [token, token, 'account shop'], actions: ['create', 'revoke', 'remove'] }])
 })

@@ -1,5 +1,6 @@
 // The audit log records every write in the cluster with its account, as this node applies it, and every request that
 // this node denies. It never delays a request. If the sink falls behind, it records how many lines it dropped.
+import type { AuthChange } from '../../api/auth.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { requiredPermissions } from '../../api/required-permissions.ts'
@@ -81,9 +82,18 @@ export class AuditLog {
 }
 
 /** Names the keys, locks and ranges of a command. Values are never logged. */
-function describeCommand(command: ClientCommand): { readonly op: string; readonly on: readonly string[] } {
+function describeCommand(command: ClientCommand): {
+  readonly op: string
+  readonly on: readonly string[]
+  readonly actions?: readonly string[]
+} {
   const { op } = command
-  if (op === 'auth') return { op, on: command.changes.map(({ kind, ...change }) => nameOf(kind, change)) }
+  if (op === 'auth')
+    return {
+      op,
+      on: command.changes.map(({ kind, ...change }) => nameOf(kind, change)),
+      actions: command.changes.map(actionOf),
+    }
   if (op === 'lease-grant' || op === 'lease-keep-alive' || op === 'lease-claim' || op === 'lease-revoke')
     return { op, on: [command.lease] }
   if (op === 'catalog') {
@@ -98,6 +108,12 @@ function describeCommand(command: ClientCommand): { readonly op: string; readonl
 function nameOf(kind: string, change: object): string {
   const { name, id, mode } = change as { readonly name?: string; readonly id?: string; readonly mode?: string }
   return `${kind} ${name ?? id ?? mode}`
+}
+
+function actionOf(change: AuthChange): string {
+  if (change.kind === 'token') return change.token === null ? 'revoke' : 'create'
+  if (change.kind === 'mode') return 'set'
+  return (change.kind === 'role' ? change.role : change.account) === null ? 'remove' : 'set'
 }
 
 function describeResult(result: CommandResult): { readonly outcome: string; readonly revision: number } {
