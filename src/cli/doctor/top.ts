@@ -59,11 +59,14 @@ interface Counts {
   readonly syncs: number
 }
 
+/** The HTTP API, etcd's gateway and etcd's gRPC services, but not health checks, metrics or the web UI. */
+const API_ROUTE = /^\/(?:v[13]\/|(?:etcdserver|v3lock|v3election)pb\.)/
+
 export function countsOf({ samples }: NodeReport, atMs: number): Counts {
   const counts = { writes: 0, reads: 0, errors: 0 }
   const items = samples?.all('quorate_batch_items_total') ?? []
   for (const { labels, value } of samples?.all('quorate_http_requests_total') ?? []) {
-    if (!labels['route']?.startsWith('/v1/')) continue
+    if (!API_ROUTE.test(labels['route'] ?? '')) continue
     const isRead = labels['method'] === 'GET' || labels['method'] === 'HEAD' || labels['access'] === 'read'
     // An older node does not count the items of batches, so each batch counts as one write.
     if (labels['route'] !== '/v1/batch' || items.length === 0) counts[isRead ? 'reads' : 'writes'] += value
