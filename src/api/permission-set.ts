@@ -19,6 +19,10 @@ export class PermissionSet {
     this.#ranges = { read: rangesOf('read'), write: rangesOf('write'), lock: rangesOf('lock') }
   }
 
+  get hasWriteGrants(): boolean {
+    return this.#ranges.write.length > 0
+  }
+
   /** A range is allowed only if a single grant covers all of it. */
   allows(need: RequiredPermission): boolean {
     if (this.isAdmin) return true

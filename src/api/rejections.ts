@@ -93,7 +93,7 @@ export const REJECTIONS = {
   'foreign-lease': row(
     23,
     'PERMISSION_DENIED',
-    'The lease or lock belongs to another account, or has keys that this account may not write.',
+    'The lease or lock belongs to another account, or this account lacks a permission on its lock or its keys.',
   ),
   'auth-exists': row(24, 'CONFLICT', 'Accounts already exist. If no admin token is left, run quorate auth rescue.'),
   'role-missing': row(25, 'CONFLICT', 'The account refers to a role that does not exist; create the role first.'),

@@ -318,6 +318,15 @@ export interface LeaseState {
   readonly keys: readonly KeyString[]
 }
 
+/** What a lease keeps alive. */
+export interface LeaseContents {
+  readonly account: string
+  /** In no particular order. */
+  readonly keys: Iterable<KeyString>
+  /** Its entry in the queue of a lock or an election. */
+  readonly contender: { readonly name: KeyString } | undefined
+}
+
 /** An entry in a lock's queue. The first entry is the holder. */
 export interface QueueEntryState {
   readonly token: number
@@ -351,15 +360,16 @@ export interface AuthState {
 /** The node's read-only view of leases, locks and sessions. Any entry may change them. */
 export interface CoordinationState {
   lease(id: LeaseId): LeaseState | undefined
-  /** Up to `max` leases with an id above `after`, ordered by id. */
-  leases(after?: LeaseId, max?: number): readonly LeaseState[]
+  leaseContents(id: LeaseId): LeaseContents | undefined
+  /** Up to `max` leases with an id above `after`, ordered by id. `account` omits those of other accounts. */
+  leases(after?: LeaseId, max?: number, account?: string): readonly LeaseState[]
   /** `queue` lists the waiters, starting with the next holder. Those that were passed over come last. */
   lock(
     kind: LockKind,
     name: KeyString,
   ): { readonly holder: QueueEntryState | undefined; readonly queue: readonly QueueEntryState[] }
   /** Up to `max` locks and elections whose holder has a token above `after`, ordered by that token. */
-  heldLocks(after: number, max: number): readonly HeldLockState[]
+  heldLocks(after: number, max: number, matches?: (name: KeyString) => boolean): readonly HeldLockState[]
   /**
    * Whether the key is attached to a lease that a client was granted, as opposed to the private lease that implements a
    * key's TTL.

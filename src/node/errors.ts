@@ -42,6 +42,12 @@ export const unauthenticated = (): QuorateError =>
     'A valid token is required: send the header "Authorization: Bearer TOKEN", or pass --token-file to the CLI. An administrator can create one with quorate auth token.',
   )
 
+export const invalidToken = (): QuorateError =>
+  new QuorateError(
+    'UNAUTHENTICATED',
+    'The token is not valid: it may have expired or been revoked, or belong to another store or cluster. An administrator can create a new one with quorate auth token.',
+  )
+
 export const awaitingAdministrator = (): QuorateError =>
   new QuorateError('NOT_READY', 'The first administrator of this store is being created; retry shortly.')
 

@@ -290,15 +290,18 @@ export interface LockSummary {
 
 /** A read-only view of the leases and locks in this node's state. */
 export interface CoordinationView {
-  /** Up to `max` leases with an id above `after`, ordered by id. Pass '' for the first page. */
-  leases(after: LeaseId, max: number): readonly NodeLeaseSummary[]
+  /**
+   * Up to `max` leases with an id above `after`, ordered by id. Pass '' for the first page. `account`, like `matches`
+   * below, is the filter for a client's permissions, which only the request context can set.
+   */
+  leases(after: LeaseId, max: number, account?: string): readonly NodeLeaseSummary[]
   lease(id: LeaseId): NodeLeaseInfo | undefined
   lock(kind: LockKind, name: KeyString): LockQueue
   /**
    * Up to `max` locks and elections whose holder has a token above `after`, ordered by token. Pass 0 for the first
    * page.
    */
-  heldLocks(after: number, max: number): readonly LockSummary[]
+  heldLocks(after: number, max: number, matches?: (name: KeyString) => boolean): readonly LockSummary[]
 }
 
 /** The node name, revision, term and leader, which are reported with every response. */

@@ -3,12 +3,20 @@
 // - names the client to admission, so that clients take turns;
 // - contains exceptions from the client's callbacks, which run during apply and would otherwise stop the node.
 //
-// Reads are authorized when they complete, because the local state may have been behind when they arrived. A request
-// that a possibly stale state denies is checked again once the state is current, so a new token works immediately on
-// every node.
+// Reads are authorized before they start, and again when they complete, because the local state may have been behind.
+// A request that a possibly stale state denies is checked again once the state is current, so a new token works
+// immediately on every node.
 import type { Done } from './facade.ts'
 import type { ClusterRight } from '../api/auth.ts'
-import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
+import type {
+  ClientCommand,
+  KeyRange,
+  LeaseClaimCommand,
+  LeaseId,
+  LeaseKeepAliveCommand,
+  LockCommand,
+  LockKind,
+} from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { MemberRequest, MembersAnswer } from '../api/json/members.ts'
@@ -32,6 +40,7 @@ import type { GuardedClient } from './auth/guarded-client.ts'
 import { coordinationViewFor } from './auth/guarded-coordination.ts'
 import { checkedCopy, checkedEntries, guardedSink, handleWithCleanup } from './auth/guarded-streams.ts'
 import { scopedToAccount, redactResult } from './auth/guarded-writes.ts'
+import { missingForRenewal } from './auth/guarded-renewals.ts'
 import type { OpenRequests } from './auth/open-requests.ts'
 
 /** The parts of the facade that the node itself implements, without permission checks. */
@@ -43,7 +52,10 @@ export interface UnguardedNode extends facade.NodeOperations {
 /** What all requests to a node share. */
 export interface RequestTarget {
   readonly node: UnguardedNode
-  readonly services: Pick<NodeServices, 'reads' | 'contendedKeys' | 'listings' | 'watches' | 'locks' | 'inspect'>
+  readonly services: Pick<
+    NodeServices,
+    'reads' | 'contendedKeys' | 'listings' | 'watches' | 'locks' | 'inspect' | 'coordination'
+  >
   readonly open: OpenRequests
   /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
   readonly awaitPropagation: () => Promise<void>
@@ -114,6 +126,8 @@ export class RequestContext implements facade.NodeWithValues {
     }
     this.#admit(requiredPermissions(command), timeoutMs, (rejection) => {
       if (rejection !== undefined) return done(rejection)
+      if (command.op === 'lease-keep-alive' || command.op === 'lease-claim')
+        return this.#renew(command, timeoutMs, done)
       const show: Done<CommandResult> = (outcome, timing) => done(redactResult(this.#client, command, outcome), timing)
       // Delay the response to an auth change until it has propagated. Until then, other nodes may serve stale reads
       // under the old permissions.
@@ -125,6 +139,23 @@ export class RequestContext implements facade.NodeWithValues {
         command.op === 'auth' ? showWhenPropagated : show,
         this.#client,
       )
+    })
+  }
+
+  /** A denial costs the holder its lease, so it must come from the current state. If in doubt, the lease is renewed. */
+  #renew(command: LeaseKeepAliveCommand | LeaseClaimCommand, timeoutMs: number, done: Done<CommandResult>): void {
+    const client = this.#client
+    const findMissing = (): RequiredPermission | undefined =>
+      missingForRenewal(client, this.#services.coordination, command.lease)
+    const propose = (withinMs: number): void =>
+      this.#node.write(scopedToAccount(client, command), withinMs, done, client)
+    if (findMissing() === undefined) return propose(timeoutMs)
+    const halfMs = Math.ceil(timeoutMs / 2)
+    this.#services.inspect(this.#inTurn(barrier('linearizable', halfMs)), findMissing, (outcome) => {
+      const missing = outcome instanceof QuorateError ? undefined : outcome.found
+      const rejection = client.decide(missing === undefined ? [] : [missing])
+      if (rejection === undefined) propose(halfMs)
+      else done(rejection)
     })
   }
 
@@ -168,44 +199,55 @@ export class RequestContext implements facade.NodeWithValues {
 
   read(key: KeyString, options: Options, done: Done<facade.NodeReadResult>): void {
     const range = rangeOfKey(key)
-    const respond = this.#reading(range, options, done)
-    // A turn delays other clients, so it requires the permission to change the key.
-    if (options.conflicts !== undefined && options.consistency === 'linearizable' && this.#mayUpdate(range))
-      this.#services.contendedKeys.read(key, options.conflicts, this.#inTurn(options), respond)
-    else this.#services.reads.read(key, this.#inTurn(options), respond)
+    this.#read([reading(range)], options, done, (respond) => {
+      // A turn delays other clients, so it requires the permission to change the key.
+      if (options.conflicts !== undefined && options.consistency === 'linearizable' && this.#mayUpdate(range))
+        this.#services.contendedKeys.read(key, options.conflicts, this.#inTurn(options), respond)
+      else this.#services.reads.read(key, this.#inTurn(options), respond)
+    })
   }
 
   readAtRevision(key: KeyString, revision: number, options: Options, done: Done<facade.NodeReadResult>): void {
-    const respond = this.#reading(rangeOfKey(key), options, done)
-    this.#services.listings.readAtRevision(key, revision, this.#inTurn(options), respond)
+    this.#read([reading(rangeOfKey(key))], options, done, (respond) =>
+      this.#services.listings.readAtRevision(key, revision, this.#inTurn(options), respond),
+    )
   }
 
   list(request: facade.ListRequest, options: Options, done: Done<facade.NodeListResult>): void {
-    this.#services.listings.list(request, this.#inTurn(options), this.#reading(request.range, options, done))
+    this.#read([reading(request.range)], options, done, (respond) =>
+      this.#services.listings.list(request, this.#inTurn(options), respond),
+    )
   }
 
   history(request: facade.HistoryRequest, options: Options, done: Done<facade.NodeHistoryResult>): void {
-    this.#services.listings.history(request, this.#inTurn(options), this.#reading(request.range, options, done))
+    this.#read([reading(request.range)], options, done, (respond) =>
+      this.#services.listings.history(request, this.#inTurn(options), respond),
+    )
   }
 
   changedKeys(query: facade.ChangedKeysQuery, options: Options, done: Done<facade.ChangedKeysResult>): void {
-    this.#services.listings.changedKeys(query, this.#inTurn(options), this.#reading(query.range, options, done))
+    this.#read([reading(query.range)], options, done, (respond) =>
+      this.#services.listings.changedKeys(query, this.#inTurn(options), respond),
+    )
   }
 
   revisionAt(atMs: number, options: Options, done: Done<facade.Freshness & facade.RevisionAtTime>): void {
-    this.#services.listings.revisionAt(atMs, this.#inTurn(options), this.#checked([], options, this.#contained(done)))
+    this.#read([], options, done, (respond) => this.#services.listings.revisionAt(atMs, this.#inTurn(options), respond))
   }
 
   stream(request: facade.ListRequest, options: Options, callback: Done<facade.EntryStream>): void {
     const required = [reading(request.range)]
     const done = this.#contained(callback)
-    this.#services.listings.stream(request, this.#inTurn(options), (outcome) => {
-      if (outcome instanceof QuorateError) return done(outcome)
+    const onOpened: Done<facade.EntryStream> = (outcome) =>
       this.#authorizeRead(outcome, required, options, (rejection) => {
+        if (outcome instanceof QuorateError) return done(rejection ?? outcome)
         if (rejection === undefined) return done(checkedEntries(outcome, () => this.#client.decide(required)))
         const reject = (): void => done(rejection)
         void outcome.close().then(reject, reject)
       })
+    this.#admit(required, options.timeoutMs, (rejection) => {
+      if (rejection === undefined) this.#services.listings.stream(request, this.#inTurn(options), onOpened)
+      else done(rejection)
     })
   }
 
@@ -226,7 +268,9 @@ export class RequestContext implements facade.NodeWithValues {
     }
     const respond: Done<facade.Freshness & { readonly found: T | undefined }> = (outcome) =>
       done(denial ?? (outcome as QuorateError | (facade.Freshness & { readonly found: T })))
-    this.#services.inspect(this.#inTurn(options), checkedCallback, this.#checked([], options, this.#contained(respond)))
+    this.#read([], options, respond, (checked) =>
+      this.#services.inspect(this.#inTurn(options), checkedCallback, checked),
+    )
   }
 
   watch(request: facade.NodeWatchRequest, sink: facade.WatchSink): facade.WatchHandle {
@@ -366,9 +410,20 @@ export class RequestContext implements facade.NodeWithValues {
     return this.#client.rejectionOf([reading(range), { kind: 'write', range }]) === undefined
   }
 
-  /** The callback of a read of this range. It passes the result on only if the client may read the range. */
-  #reading<T extends facade.Freshness>(range: KeyRange, options: Options, done: Done<T>): Done<T> {
-    return this.#checked([reading(range)], options, this.#contained(done))
+  /** Starts a read only if the client has the permissions, and passes its outcome on only if it still has them. */
+  #read<T extends facade.Freshness>(
+    required: readonly RequiredPermission[],
+    options: Options,
+    callback: Done<T>,
+    start: (respond: Done<T>) => void,
+  ): void {
+    const done = this.#contained(callback)
+    const respond: Done<T> = (outcome, timing) =>
+      this.#authorizeRead(outcome, required, options, (rejection) => done(rejection ?? outcome, timing))
+    if (this.#client.passes(required)) return start(respond)
+    this.#confirm('linearizable', required, options.timeoutMs, (rejection) =>
+      rejection === undefined ? start(respond) : done(rejection),
+    )
   }
 
   /** Calls back immediately if the local state allows the request. Otherwise checks again once the state is current. */
@@ -381,15 +436,20 @@ export class RequestContext implements facade.NodeWithValues {
     else this.#confirm('linearizable', required, timeoutMs, then)
   }
 
-  /** Authorizes a completed read. After a stale read, the local state may not know a new token yet. */
+  /** Authorizes the outcome of a read. Only a successful linearizable read proves that the local state is current. */
   #authorizeRead(
-    freshness: facade.Freshness,
+    outcome: facade.Freshness | QuorateError,
     required: readonly RequiredPermission[],
     { consistency, timeoutMs }: Options,
     then: (rejection: QuorateError | undefined) => void,
   ): void {
-    if (consistency === 'linearizable') then(this.#client.decide(required))
-    else this.#admit(required, timeoutMs, (rejection) => then(rejection ?? this.#staleness(freshness)))
+    if (outcome instanceof QuorateError) {
+      // This error can reveal a purged key, and does not say how stale its state was.
+      if (outcome.code === 'COMPACTED' && consistency === 'stale' && this.#client.isEnforced)
+        this.#confirm('stale', required, timeoutMs, then)
+      else this.#admit(required, timeoutMs, then)
+    } else if (consistency === 'linearizable') then(this.#client.decide(required))
+    else this.#admit(required, timeoutMs, (rejection) => then(rejection ?? this.#staleness(outcome)))
   }
 
   /**
@@ -402,9 +462,10 @@ export class RequestContext implements facade.NodeWithValues {
     timeoutMs: number,
     then: (rejection: QuorateError | undefined) => void,
   ): void {
-    const options = { consistency, maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
-    const done: Done<facade.Freshness> = (outcome) => then(outcome instanceof QuorateError ? outcome : undefined)
-    this.#services.inspect(this.#inTurn(options), () => undefined, this.#checked(required, options, done))
+    const options = barrier(consistency, timeoutMs)
+    const done: Done<facade.Freshness> = (outcome) =>
+      outcome instanceof QuorateError ? then(outcome) : this.#authorizeRead(outcome, required, options, then)
+    this.#services.inspect(this.#inTurn(options), () => undefined, done)
   }
 
   #admitted(required: readonly RequiredPermission[]): Promise<void> {
@@ -436,18 +497,6 @@ export class RequestContext implements facade.NodeWithValues {
     if (rejection !== undefined) throw rejection
   }
 
-  #checked<T extends facade.Freshness>(
-    required: readonly RequiredPermission[],
-    options: Options,
-    done: Done<T>,
-  ): Done<T> {
-    return (outcome, timing) => {
-      if (outcome instanceof QuorateError) return done(outcome, timing)
-      if (options.consistency === 'linearizable') return done(this.#client.decide(required) ?? outcome, timing)
-      this.#authorizeRead(outcome, required, options, (rejection) => done(rejection ?? outcome, timing))
-    }
-  }
-
   /** A partitioned node does not learn of revocations, so it serves stale reads only for a limited time. */
   #staleness({ stalenessMs = Infinity }: facade.Freshness): QuorateError | undefined {
     return this.#client.isEnforced && stalenessMs > TOKEN_STALE_MAX_MS ? tokenUnconfirmed() : undefined
@@ -467,3 +516,10 @@ export class RequestContext implements facade.NodeWithValues {
 }
 
 const CHECK_TIMEOUT_MS = 5_000
+
+const barrier = (consistency: Options['consistency'], timeoutMs: number): Options => ({
+  consistency,
+  maxStaleMs: undefined,
+  minRevision: undefined,
+  timeoutMs,
+})

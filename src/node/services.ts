@@ -7,7 +7,7 @@ import type { CoordinationView, Freshness, NodeReadOptions } from './facade.ts'
 import { shuttingDown } from './errors.ts'
 import { coordinationView } from './time/coordination-view.ts'
 import { QuorateError } from '../api/errors.ts'
-import type { AuthState } from '../kv/index.ts'
+import type { AuthState, CoordinationState } from '../kv/index.ts'
 import type { Revision } from '../kv/types.ts'
 import { Period } from '../lib/period.ts'
 import type { ConfirmedRead, LogEntry, LogIndex, RaftNode, ReadId } from '../raft/index.ts'
@@ -120,6 +120,11 @@ export class NodeServices implements DriverListener {
 
   get auth(): AuthState {
     return this.#view.auth
+  }
+
+  /** May be stale, or in the middle of an entry. `inspect` gives a consistent view. */
+  get coordination(): CoordinationState {
+    return this.#view.coordination
   }
 
   get awaitsAdministrator(): boolean {

@@ -9,7 +9,7 @@ import type { ExpectedStore } from '../../client/connection/store-tracking.ts'
 import { UndiciTransport } from '../../client/connection/undici-transport.ts'
 import { expecting } from '../../client/open-core.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
-import { unauthenticated } from '../../node/errors.ts'
+import { invalidToken, unauthenticated } from '../../node/errors.ts'
 import { OutputError, type DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
 import { FailFastTransport } from './fail-fast-transport.ts'
@@ -181,9 +181,11 @@ export function invalidTokenText({ tokenFile }: CommonOptions): string | undefin
   return `the token in ${tokenFile ?? 'QUORATE_TOKEN'} is not valid: ${reasons}`
 }
 
-/** A node gives the same advice for a missing token and for an invalid one. Replaces it if a token was sent. */
-export const withTokenAdvice = (message: string, options: CommonOptions): string =>
-  message.replace(unauthenticated().message, (advice) => invalidTokenText(options) ?? advice)
+/** Names the source of an invalid token. Nodes before 0.10.0 report such a token as missing. */
+export function withTokenAdvice(message: string, options: CommonOptions): string {
+  const ownAdvice = (advice: string): string => invalidTokenText(options) ?? advice
+  return message.replace(invalidToken().message, ownAdvice).replace(unauthenticated().message, ownAdvice)
+}
 
 /** Returns the user and host name, such as `ada@laptop`. */
 function userName(): string {

@@ -90,8 +90,12 @@ export class CoordinationTables implements CoordinationState {
     return lease && leaseState(lease)
   }
 
-  leases(after = '', max = Infinity): readonly LeaseState[] {
-    return this.leaseTable.page(after, max).map(leaseState)
+  leaseContents(id: LeaseId): LeaseRecord | undefined {
+    return this.leaseTable.get(id)
+  }
+
+  leases(after = '', max = Infinity, account?: string): readonly LeaseState[] {
+    return this.leaseTable.page(after, max, account).map(leaseState)
   }
 
   lock(kind: LockKind, name: KeyString): { holder: QueueEntryState | undefined; queue: readonly QueueEntryState[] } {
@@ -99,8 +103,8 @@ export class CoordinationTables implements CoordinationState {
     return { holder, queue: [...queue, ...this.locks.passedOver(kind, name).map(queueEntryState)] }
   }
 
-  heldLocks(after: number, max: number): readonly HeldLockState[] {
-    return this.locks.queues(after, max).map(([holder, ...queue]) => {
+  heldLocks(after: number, max: number, matches?: (name: KeyString) => boolean): readonly HeldLockState[] {
+    return this.locks.queues(after, max, matches).map(([holder, ...queue]) => {
       const { kind, name } = holder!
       return {
         kind,

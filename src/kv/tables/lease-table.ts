@@ -89,10 +89,11 @@ export class LeaseTable {
   }
 
   /** The first `max` leases with an id above `after`, ordered by id. Avoids sorting all leases for each page. */
-  page(after: LeaseId, max: number): LeaseRecord[] {
+  page(after: LeaseId, max: number, account?: string): LeaseRecord[] {
     let page: LeaseRecord[] = []
     let end: LeaseId | undefined
     for (const lease of this.#leases.values()) {
+      if (account !== undefined && lease.account !== account && lease.account !== '') continue
       if (lease.id <= after || (end !== undefined && lease.id > end)) continue
       page.push(lease)
       if (page.length < 4 * max) continue

@@ -69,9 +69,9 @@ export class LockTable {
   }
 
   /** Up to `max` queues whose holder has a token above `after`, ordered by that token. */
-  queues(after: number, max: number): readonly (readonly QueueEntry[])[] {
+  queues(after: number, max: number, matches?: (name: KeyString) => boolean): readonly (readonly QueueEntry[])[] {
     return [...this.#queues.values()]
-      .filter(([holder]) => holder!.token > after)
+      .filter(([holder]) => holder!.token > after && matches?.(holder!.name) !== false)
       .sort(([a], [b]) => a!.token - b!.token)
       .slice(0, max)
   }

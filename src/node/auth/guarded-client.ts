@@ -3,9 +3,10 @@
 import { RIGHTS } from '../../api/json/accounts.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
+import type { PermissionSet } from '../../api/permission-set.ts'
 import { requiredPermissions, type RequiredPermission } from '../../api/required-permissions.ts'
 import type { Caller, TokenCredentials, SelfReport } from '../facade.ts'
-import { awaitingAdministrator, unauthenticated } from '../errors.ts'
+import { awaitingAdministrator, invalidToken, unauthenticated } from '../errors.ts'
 import type { WriteAuthor } from '../writes/pending-write.ts'
 import type { AuthState } from '../../kv/index.ts'
 import type { AuditLog } from './audit.ts'
@@ -91,8 +92,13 @@ export class GuardedClient implements WriteAuthor {
     return { mode, account, tokenId, roles: names, grants }
   }
 
+  /** What the account's roles allow, whether or not that is enforced. */
+  get permissions(): PermissionSet {
+    return this.#context.auth.permissionsOf(this.account)
+  }
+
   get isAdmin(): boolean {
-    return this.#context.auth.permissionsOf(this.account).isAdmin
+    return this.permissions.isAdmin
   }
 
   /** Whether this client may see the leases and locks of other accounts. */
@@ -151,10 +157,10 @@ export class GuardedClient implements WriteAuthor {
     const isOpen = auth.mode !== 'enforce' && (!this.hasAccounts || required.every(({ kind }) => kind !== 'accounts'))
     if (isOpen) return undefined
     const { account } = this
+    if (account === '') return this.#tokenId === undefined ? unauthenticated() : invalidToken()
     const permissions = auth.permissionsOf(account)
     const missing = required.find((permission) => !permissions.allows(permission))
-    if (missing === undefined && account !== '') return undefined
-    return account === '' || missing === undefined ? unauthenticated() : denied(account, missing)
+    return missing && denied(account, missing)
   }
 
   protected count(required: readonly RequiredPermission[]): void {

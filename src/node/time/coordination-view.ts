@@ -32,14 +32,14 @@ export function remainingOf(coordination: CoordinationState, lease: LeaseId, tim
 
 export function coordinationView(coordination: CoordinationState, timeMs: number): CoordinationView {
   return {
-    leases: (after, max) => coordination.leases(after, max).map((lease) => summaryOf(lease, timeMs)),
+    leases: (after, max, account) => coordination.leases(after, max, account).map((lease) => summaryOf(lease, timeMs)),
     lease: (id) => {
       const lease = coordination.lease(id)
       return lease && infoOf(lease, timeMs)
     },
     lock: (kind, name) => coordination.lock(kind, name),
-    heldLocks: (after, max) =>
-      coordination.heldLocks(after, max).map(({ kind, name, holder, waiting }) => ({
+    heldLocks: (after, max, matches) =>
+      coordination.heldLocks(after, max, matches).map(({ kind, name, holder, waiting }) => ({
         kind,
         name,
         holder,

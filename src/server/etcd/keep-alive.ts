@@ -119,13 +119,17 @@ export class KeepAliveStream implements StreamHandler<LeaseRequest> {
   }
 }
 
-/** Returns the time to live in seconds, or 0 if the lease does not exist. */
+/**
+ * Returns the time to live in seconds, or 0 if the lease does not exist or its owner may no longer renew it. An error
+ * would end the stream, and with it the renewals of the client's other leases.
+ */
 async function renew(context: RpcContext, lease: LeaseId): Promise<number> {
   if (!canExist(lease)) return 0
   try {
     return seconds((await write(context, { op: 'lease-keep-alive', lease }, 'lease')).ttlMs)
   } catch (error) {
-    if (knownStatus(error)?.code !== CODE.notFound) throw error
+    const isDenied = error instanceof QuorateError && error.code === 'PERMISSION_DENIED'
+    if (!isDenied && knownStatus(error)?.code !== CODE.notFound) throw error
     return 0
   }
 }

@@ -56,8 +56,16 @@ export function executeBatch(
   }
   for (const [at, item] of items.entries()) {
     if (item.op === 'read') readItem(item, at)
+    else if (item.op === 'lease-keep-alive')
+      writer.write(item, timeoutMs, (outcome, timing) => batch.wasWritten(at, denialAsResult(node, outcome), timing))
     else writer.write(item, timeoutMs, (outcome, timing) => batch.wasWritten(at, outcome, timing))
   }
+}
+
+/** Clients fail a whole batch of renewals if one item is an error, but handle each result separately. */
+function denialAsResult(node: BatchNode, outcome: CommandResult | QuorateError): CommandResult | QuorateError {
+  if (!isQuorateError(outcome) || outcome.code !== 'PERMISSION_DENIED') return outcome
+  return { kind: 'refused', revision: node.nodeInfo().revision, reason: 'foreign-lease' }
 }
 
 export interface SnapshotReads {

@@ -1,0 +1,31 @@
+// Decides whether an account may still renew its own lease. A lease that it may not renew must expire instead of being
+// revoked, because its holder relies on the TTL of the last renewal.
+import type { LeaseId } from '../../api/commands.ts'
+import { rangeOfKey } from '../../api/ranges.ts'
+import { locking, type RequiredPermission } from '../../api/required-permissions.ts'
+import type { CoordinationState } from '../../kv/index.ts'
+import type { GuardedClient } from './guarded-client.ts'
+
+/** The lease of a lock or an election needs `lock` on it. Any other needs `write` on one of its keys, if it has any. */
+export function missingForRenewal(
+  client: GuardedClient,
+  state: CoordinationState,
+  id: LeaseId,
+): RequiredPermission | undefined {
+  if (!client.isEnforced) return undefined
+  const lease = state.leaseContents(id)
+  // Apply decides about leases that are missing, unowned or another account's.
+  if (lease?.account !== client.account) return undefined
+  const { permissions } = client
+  if (lease.contender !== undefined) {
+    const required = locking(lease.contender.name)
+    return permissions.allows(required) ? undefined : required
+  }
+  let missing: RequiredPermission | undefined
+  for (const key of lease.keys) {
+    missing = { kind: 'write', range: rangeOfKey(key) }
+    if (permissions.allows(missing)) return undefined
+    if (!permissions.hasWriteGrants) break
+  }
+  return missing
+}
