@@ -1,4 +1,5 @@
 // A server on an in-memory node, with helpers for requests with and without tokens.
+import { text } from 'node:stream/consumers'
 import pino from 'pino'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { buildCheckedApp } from './conformance.ts'
@@ -21,17 +22,19 @@ export async function openAccounts(options = {}) {
     /** The administrator's token, once it has been created. */
     admin: '',
 
-    /** Sends the administrator's token by default. An empty string sends no token. */
-    async ask(method, url, { token = fixture.admin, body, headers = {} } = {}) {
+    /** Sends the administrator's token by default. An empty string sends no token. A stream is closed unread. */
+    async ask(method, url, { token = fixture.admin, body, headers = {}, isStream = false } = {}) {
       const authorization = token === '' ? {} : { authorization: `Bearer ${token}` }
       const isPlain = body === undefined || typeof body === 'string' || Buffer.isBuffer(body)
       const payload = isPlain ? body : JSON.stringify(body)
       const response = await cluster.settled(
-        server.inject({ method, url, payload, headers: { ...authorization, ...headers } }),
+        server.inject({ method, url, payload, payloadAsStream: isStream, headers: { ...authorization, ...headers } }),
       )
       const isProblem = response.headers['content-type'] === 'application/problem+json'
-      const code = isProblem ? response.json().code : undefined
-      return { status: response.statusCode, code, text: response.payload, headers: response.headers }
+      if (isStream && isProblem) response.payload = await text(response.stream())
+      else if (isStream) response.raw.res.destroy()
+      const code = isProblem ? JSON.parse(response.payload).code : undefined
+      return { status: response.statusCode, code, text: response.payload ?? '', headers: response.headers }
     },
 
     async init() {

@@ -4,6 +4,8 @@
 /* oxlint-disable unicorn/no-thenable */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
+import { endpointOf, ENDPOINTS } from '../../../src/server/http/routes.ts'
+import { ADMIN, isAllowed, LOCK, onKey, onPrefix, RANGES, READ, ROLES, WRITE } from '../../support/permissions.ts'
 import { openAccounts } from './accounts-harness.ts'
 
 let fixture
@@ -23,14 +25,9 @@ beforeAll(async () => {
   return fixture.close
 })
 
-/** The permission that a request requires, and on which names. `{}` means the admin role. */
-const onKey = (allow, key) => ({ allow, from: key, to: `${key}\0` })
-const onPrefix = (allow, prefix) => ({ allow, from: prefix, to: `${prefix.slice(0, -1)}0` })
-const ADMIN = {}
-
-const READ = onKey('read', 'web/a')
-const WRITE = onKey('write', 'web/a')
-const LOCK = onKey('lock', 'web/a')
+/** The administrator owns this lease. */
+const LEASE = '00000000000000aa'
+const STREAM = { isStream: true }
 const put = { put: { key: 'web/a', value: 'x' } }
 const deep = (operation, levels) => (levels === 0 ? operation : { txn: { then: [deep(operation, levels - 1)] } })
 const txn = (body) => ['POST', '/v1/txn', { body }]
@@ -45,6 +42,29 @@ const command = (item) => [
 
 const requestOf = ([what, [method, url, more], needs]) => ({ what, method, url, more, needs })
 
+function requestsOnRange(range) {
+  const query = `from=${range.from}${range.to === undefined ? '' : `&to=${range.to}`}`
+  const [read, write] = [
+    { allow: 'read', ...range },
+    { allow: 'write', ...range },
+  ]
+  return [
+    ['list', ['GET', `/v1/kv?${query}`], [read]],
+    ['list backwards', ['GET', `/v1/kv?${query}&reverse&limit=1`], [read]],
+    ['count', ['GET', `/v1/kv?${query}&countOnly`], [read]],
+    ['stream', ['GET', `/v1/kv?${query}`, { headers: { accept: 'application/x-ndjson' } }], [read]],
+    ['watch', ['GET', `/v1/watch?${query}`, STREAM], [read]],
+    ['watch from a revision', ['GET', `/v1/watch?${query}&revision=2`, STREAM], [read]],
+    ['watch with entries', ['GET', `/v1/watch?${query}&initial`, STREAM], [read]],
+    ['history', ['GET', `/v1/history?${query}`], [read]],
+    ['diff', ['GET', `/v1/diff?${query}&since=r1`], [read]],
+    ['delete', ['DELETE', `/v1/kv?${query}`], [write]],
+    ['transaction: read', txn({ then: [{ get: range }] }), [read]],
+    ['transaction: compare', txn({ if: [{ ...range, version: 9 }] }), [read]],
+    ['transaction: delete', txn({ then: [{ delete: range }] }), [write]],
+  ].map(([what, request, needs]: [string, unknown, unknown]) => [`${what} ${query}`, request, needs])
+}
+
 const REQUESTS = [
   ['read a key', ['GET', '/v1/kv/web/a'], [READ]],
   ['read its past', ['GET', '/v1/kv/web/a?revision=2'], [READ]],
@@ -57,7 +77,21 @@ const REQUESTS = [
     ['GET', '/v1/kv?prefix=web/', { headers: { accept: 'application/x-ndjson' } }],
     [onPrefix('read', 'web/')],
   ],
-  ['list without an end', ['GET', '/v1/kv?from=web/'], [{ allow: 'read', from: 'web/', to: undefined }]],
+  ['watch a key', ['GET', '/v1/watch?key=web/a', STREAM], [READ]],
+  ['history of a key', ['GET', '/v1/history?key=web/a'], [READ]],
+  ['diff of a key', ['GET', '/v1/diff?key=web/a&since=r1'], [READ]],
+  ['revert a key', ['POST', '/v1/revert', { body: { key: 'web/a', to: 'r1' } }], [READ, WRITE]],
+  [
+    'revert a prefix',
+    ['POST', '/v1/revert', { body: { prefix: 'web/a', to: 'r1' } }],
+    [{ ...READ, to: 'web/b' }, WRITE],
+  ],
+  [
+    'plan a revert',
+    ['POST', '/v1/revert', { body: { prefix: 'web', to: 'r1', dryRun: true } }],
+    [{ allow: 'read', from: 'web', to: 'wec' }, WRITE],
+  ],
+  ...RANGES.flatMap(requestsOnRange),
   ['put', ['PUT', '/v1/kv/web/a', { body: 'x' }], [WRITE]],
   ['put and see the previous value', ['PUT', '/v1/kv/web/a?prev', { body: 'x' }], [WRITE, READ]],
   ['append', ['POST', '/v1/kv/web/a?append', { body: 'x' }], [WRITE]],
@@ -83,6 +117,15 @@ const REQUESTS = [
   ['unlock', ['DELETE', '/v1/locks/web/a?token=99'], [LOCK]],
   ['see an election', ['GET', '/v1/elections/web/a'], [LOCK]],
   ['be a candidate', ['POST', '/v1/elections/web/a', { body: { ttl: '1s' } }], [LOCK]],
+  ['wait for a turn', ['GET', `/v1/locks/web/a?lease=${LEASE}`], [LOCK]],
+  ['wait to be elected', ['GET', `/v1/elections/web/a?lease=${LEASE}`], [LOCK]],
+  ['observe an election', ['GET', '/v1/elections/web/a?watch', STREAM], [LOCK]],
+  ['proclaim', ['POST', '/v1/elections/web/a?token=99', { body: { value: 'x' } }], [LOCK]],
+  ['resign', ['DELETE', '/v1/elections/web/a?token=99'], [LOCK]],
+  ['list locks', ['GET', '/v1/locks'], []],
+  ['look for a lease', ['GET', `/v1/leases/${LEASE}`], []],
+  ['renew a lease', ['POST', `/v1/leases/${LEASE}/keepalive`], [ADMIN]],
+  ['revoke a lease', ['DELETE', `/v1/leases/${LEASE}`], [ADMIN]],
   ['grant a lease', ['POST', '/v1/leases', { body: { ttl: '1s' } }], []],
   ['list leases', ['GET', '/v1/leases'], []],
   ['see the members', ['GET', '/v1/cluster'], []],
@@ -94,54 +137,33 @@ const REQUESTS = [
   ['see the progress of purges', ['GET', '/v1/purge'], [ADMIN]],
   ['back up', ['GET', '/v1/backup'], [{ cluster: ['backup'] }]],
   ['change members', ['POST', '/v1/members/n9/promote', { body: {} }], [ADMIN]],
+  ['demote a member', ['POST', '/v1/members/n9/demote'], [ADMIN]],
+  ['replace a member', ['POST', '/v1/members/n9/replace'], [ADMIN]],
+  ['distrust a member', ['POST', '/v1/members/n9/distrust'], [ADMIN]],
+  ['remove a member', ['DELETE', '/v1/members/n9'], [ADMIN]],
+  ['remove members', ['DELETE', '/v1/members?names=n9'], [ADMIN]],
+  ['cancel a change', ['DELETE', '/v1/cluster/change'], [ADMIN]],
+  ['transfer leadership', ['POST', '/v1/leader/transfer', { body: { to: 'n9' } }], [ADMIN]],
+  ['finish an upgrade', ['POST', '/v1/cluster/version'], [ADMIN]],
+  ['see the digest', ['GET', '/v1/digest'], []],
+  ['list stores', ['GET', '/v1/stores'], []],
+  ['create a store', ['PUT', '/v1/stores/s'], [ADMIN]],
+  ['drop a store', ['DELETE', '/v1/stores/s'], [ADMIN]],
+  ['move a store', ['POST', '/v1/stores/s/move', { body: { from: 'n1', to: 'n9' } }], [ADMIN]],
+  ['adopt a store', ['POST', '/v1/stores/s/adopt'], [ADMIN]],
+  ['change accounts', ['POST', '/v1/auth', { body: { mode: 'enforce' } }], [ADMIN]],
   ['see accounts', ['GET', '/v1/auth'], [ADMIN]],
   ['make a token', ['POST', '/v1/auth/tokens', { body: { account: 'admin' } }], [ADMIN]],
 ].map(requestOf)
 
-const allOf = (grant) => ({ ...grant, allow: ['read', 'write', 'lock'] })
-const ROLES = {
-  nothing: {},
-  'reads-a': { grants: [{ key: 'web/a', allow: ['read'] }] },
-  'writes-a': { grants: [{ key: 'web/a', allow: ['write'] }] },
-  'reads-web': { grants: [{ prefix: 'web/', allow: ['read'] }] },
-  'writes-web': { grants: [{ prefix: 'web/', allow: ['write'] }] },
-  'locks-web': { grants: [{ prefix: 'web/', allow: ['lock'] }] },
-  'all-of-web': { grants: [allOf({ prefix: 'web/' })] },
-  'all-of-others': { grants: [allOf({ prefix: 'db/' }), allOf({ prefix: 'web/a/' }), allOf({ key: 'web/' })] },
-  'in-two-parts': {
-    grants: [
-      { prefix: 'web/', allow: ['read'] },
-      { prefix: 'web/', allow: ['write'] },
-    ],
-  },
-  'all-keys': { grants: [allOf({ prefix: '' })] },
-  'backs-up': { cluster: ['backup', 'metrics'] },
-  diagnoses: { cluster: ['status'] },
-  admin: undefined,
-}
-
-const PROBES = ['db/a', 'web/', 'web/a', 'web/a/b', 'web/b', 'web/n', 'web/x/', 'web/x/y', 'web/\xff', 'web0', 'x']
-
-/** An independent implementation of the rule: a single grant must cover every name in the range. */
-function isAllowed(role, need) {
-  if (role === undefined) return true
-  if (need === ADMIN) return false
-  if (need.cluster !== undefined) return need.cluster.some((right) => role.cluster?.includes(right) === true)
-  const names = PROBES.filter((name) => name >= need.from && (need.to === undefined || name < need.to))
-  return (role.grants ?? []).some(({ key, prefix, allow }) => {
-    const covers = (name) => (key === undefined ? name.startsWith(prefix) : name === key)
-    return allow.includes(need.allow) && names.every(covers)
-  })
-}
-
-/** The path in the OpenAPI description. */
-const describedAs = (url) =>
-  url
-    .replace(/\?.*/, '')
-    .replace(/^\/v1\/(kv|locks|elections)\/.+/, (_, kind) => `/v1/${kind}/{${kind === 'kv' ? 'key' : 'name'}}`)
-    .replace('/n9/', '/{names}/')
-
 describe('permissions', () => {
+  it('have a row in REQUESTS for every route that is not public', () => {
+    const tested = new Set(REQUESTS.map(({ method, url }) => endpointOf(method, url)))
+    const untested = ENDPOINTS.filter((endpoint) => endpoint.permission !== 'none' && !tested.has(endpoint))
+    // The gateway has its table in test/server/etcd/permissions.test.ts.
+    expect(untested.map(({ method, path }) => `${method} ${path}`)).toEqual(['POST /v3/{call}'])
+  })
+
   it('are enabled in two steps, and the first administrator can be created only once', async () => {
     expect(await ask('PUT', '/v1/kv/web/a', { body: '1', token: '' })).toMatchObject({ status: 201 })
     const made = await ask('POST', '/v1/auth/init', { body: {}, token: '' })
@@ -169,14 +191,17 @@ describe('permissions', () => {
   })
 
   it('are enforced for every operation, kind of grant and entry point', async () => {
+    await ask('POST', '/v1/leases', { body: { id: LEASE, ttl: '1h' } })
     for (const [name, role] of Object.entries(ROLES)) {
       const token = role === undefined ? fixture.admin : await accountWith(name, role)
       for (const { what, method, url, more, needs } of REQUESTS) {
+        // A revert needs `write` only on the keys that it changes.
+        if (url === '/v1/revert') await ask('PUT', '/v1/kv/web/a', { body: 'x' })
         const response = await ask(method, url, { ...more, token })
         const isRejected = response.code === 'PERMISSION_DENIED' || response.text.includes('has no permission to')
-        expect(isRejected, `${name}: ${what}: ${response.text.slice(0, 200)}`).toBe(
-          !needs.every((need) => isAllowed(role, need)),
-        )
+        expect
+          .soft(isRejected, `${name}: ${what}: ${response.text.slice(0, 200)}`)
+          .toBe(!needs.every((need) => isAllowed(role, need)))
         expect(response.status).not.toBe(401)
       }
     }
@@ -185,10 +210,11 @@ describe('permissions', () => {
       const response = await ask(method, url, { ...more, token: '' })
       expect(response, what).toMatchObject({ status: 401, code: 'UNAUTHENTICATED' })
       expect(response.headers, what).toMatchObject({ 'www-authenticate': 'Bearer realm="quorate"' })
-      const described = describedAs(url)
+      const described = endpointOf(method, url).path
       expect(paths[described][method.toLowerCase()].responses, what).toHaveProperty('401.headers.WWW-Authenticate')
     }
     const wrong = await ask('GET', '/v1/kv/web/a', { token: 'wrong' })
+    expect(wrong.text).toContain('may have expired or been revoked')
     expect(wrong.headers).toMatchObject({ 'www-authenticate': 'Bearer realm="quorate", error="invalid_token"' })
   })
 
