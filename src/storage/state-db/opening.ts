@@ -278,7 +278,13 @@ export async function openState(
 /** Copies a state for a snapshot. If a crash leaves the copy behind, the next start removes it. */
 async function copyState(store: EngineStore, engine: StateEngine, from: OpenState, to: number): Promise<CopiedState> {
   try {
-    await engine.withoutWrites(() => store.copy(from.number, to))
+    const prepared = from.number
+    await store.prepareCopy?.(prepared, to)
+    await engine.withoutWrites(async () => {
+      // After a rewrite, the same file names have other contents.
+      if (from.number !== prepared) await store.remove(to)
+      await store.copy(from.number, to)
+    })
     const copied = await store.open(to, 'existing')
     const dispose = async (): Promise<void> => {
       await copied.close()

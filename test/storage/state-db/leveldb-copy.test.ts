@@ -1,19 +1,24 @@
 // Tests copying a LevelDB database that is written to between copies and compacts continuously.
 import { existsSync, promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { afterEach, expect, it } from 'vitest'
+import { ClassicLevel } from 'classic-level'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter.ts'
 import { scanRows, type Engine } from '../../../src/storage/state-db/disk/engine.ts'
 import { copyDatabase } from '../../../src/storage/state-db/disk/leveldb-copy.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { readVersion } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
+import { GROWING, overwrite, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'
+import { levelFixture, transfer } from './support.ts'
 
 const CASES = casesOf('20261221')
 const directories: string[] = []
 
 afterEach(async () => {
+  vi.restoreAllMocks()
   for (const directory of directories.splice(0)) await fs.rm(directory, { recursive: true, force: true })
 })
 
@@ -80,6 +85,74 @@ it(`each copy contains all earlier writes, and affects neither the original nor 
   }
   expect(inOrder(await contentOf(engine))).toEqual(inOrder(latest))
   await engine.close()
+})
+
+async function filled() {
+  const [from, to] = [await directoryIn(tmpdir()), await directoryIn(tmpdir())]
+  const db = new ClassicLevel(from)
+  onTestFinished(() => db.close())
+  const flush = () => db.compactRange('~', '~')
+  for (const [nth, key] of ['a', 'b', 'c', 'b', 'c'].entries()) await db.put(key, `${nth}`).then(flush)
+  await db.batch().del('c').put('d', 'only in the log').write({ sync: true })
+  return { from, to, db, flush }
+}
+
+describe('a database with five SSTables and a log', () => {
+  it.each(['flush', 'compaction'])(
+    'is copied exactly, with one link per file, despite a %s at any step',
+    async (event) => {
+      for (let step = 0, calls = Infinity; step < calls; step++) {
+        const { from, to, db, flush } = await filled()
+        calls = 0
+        for (const method of ['readdir', 'readFile', 'copyFile', 'link', 'writeFile'] as const) {
+          const real = fs[method]
+          vi.spyOn(fs, method).mockImplementation(async (...args) => {
+            if (calls++ === step) await (event === 'flush' ? flush() : db.compactRange('b', 'd'))
+            return real(...args)
+          })
+        }
+        await copyDatabase(from, to)
+        const links = vi.mocked(fs.link).mock.calls.map(([path]) => path)
+        vi.restoreAllMocks()
+        expect(links).toEqual([...new Set(links)])
+        const tables = (await fs.readdir(to)).filter((name) => name.endsWith('.ldb'))
+        expect(new Set(tables)).toEqual(new Set((await readVersion(to)).tables.keys()))
+        const copy = new ClassicLevel(to)
+        const content = Object.fromEntries(await copy.iterator().all())
+        await copy.close()
+        expect(content, `step ${step}`).toEqual({ a: '0', b: '3', d: 'only in the log' })
+      }
+    },
+  )
+
+  it('is not copied if an SSTable is lost', async () => {
+    const { from, to } = await filled()
+    const [name] = (await readVersion(from)).tables.keys()
+    await fs.rm(`${from}/${name}`)
+    await expect(copyDatabase(from, to)).rejects.toThrow(`${name} failed with ENOENT`)
+  })
+})
+
+async function open() {
+  const fixture = await levelFixture()
+  const states = await fixture.open(GROWING)
+  onTestFinished(() => states.current.close().then(() => fixture.dispose()))
+  return states
+}
+
+it.each(['writes', 'writes and a rewrite'])('%s complete while a snapshot links the files of a state', async (work) => {
+  const [source, target] = [await open(), await open()]
+  await overwrite(source.current, 4 * WRITES_PER_MIB)
+  const { link } = fs
+  vi.spyOn(fs, 'link').mockImplementationOnce(async (from, to) => {
+    await link(from, to)
+    await overwrite(source.current, WRITES_PER_MIB)
+    if (work !== 'writes') await source.rewrite()
+  })
+  const received = await target.install(await transfer(source.current, target))
+  await target.finishInstall()
+  expect(received.meta.revision).toBe(5 * WRITES_PER_MIB + 1)
+  await verifyOverwrites(received)
 })
 
 const OTHER_FILE_SYSTEM = '/dev/shm'

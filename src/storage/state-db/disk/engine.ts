@@ -149,9 +149,11 @@ export interface EngineStore {
   open(number: number, mode: 'existing' | 'new'): Promise<StateEngine>
   /**
    * Creates state `to` as a copy of the files of state `from`. Call it inside {@link StateEngine.withoutWrites}. With
-   * hard links, it takes little time and space regardless of size. The copy is not durable.
+   * hard links, it takes little space regardless of size. The copy is not durable.
    */
   copy(from: number, to: number, mode?: 'repairing'): Promise<void>
+  /** Does the part of `copy` that grows with the size of the state, while writes continue. */
+  prepareCopy?(from: number, to: number): Promise<void>
   /** Whether a power failure has torn a write to this closed state. A `repairing` copy omits that write. */
   isTorn?(number: number): Promise<boolean>
   /** Syncs the directories of a complete, closed state. */

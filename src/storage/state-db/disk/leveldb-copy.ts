@@ -3,22 +3,35 @@
 //
 // Only SSTables listed in the manifest are linked. Linking an unfinished one would destroy the original, because the
 // copy would reuse its file number and truncate it.
+//
+// The logs are copied first. Without writes, a later log stays empty, and LevelDB deletes a log only after the manifest
+// lists its SSTable. The copied logs therefore complete every version that is read afterwards, and the copy takes the
+// first of these whose SSTables it could all link.
 import { constants, promises as fs } from 'node:fs'
 import { FileSystemError } from '../../errors.ts'
 import { linkOrCopy, syncFile } from '../../../platform/files.ts'
-import { readVersion } from './leveldb-manifest.ts'
+import { readVersion, type ManifestVersion } from './leveldb-manifest.ts'
 import { readIntactVersion } from './torn-manifest.ts'
 
-/** The copy restarts whenever a LevelDB compaction finishes during it, which is rare without writes. */
-const ATTEMPTS_MAX = 100
+/** Does most of the work of a later `copyDatabase`. Writes may continue meanwhile. */
+export async function prepareDatabaseCopy(from: string, to: string): Promise<void> {
+  try {
+    await unlessDeleted(readVersion(from).then((version) => linkTables(from, to, version, new Set())))
+  } catch (error) {
+    throw copyError(from, error)
+  }
+}
 
 export async function copyDatabase(from: string, to: string, read = readVersion): Promise<void> {
   try {
-    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) if (await copyOnce(from, to, read)) return
+    for (const name of await filesIn(from, '.log'))
+      await unlessDeleted(fs.copyFile(`${from}/${name}`, `${to}/${name}`, constants.COPYFILE_FICLONE))
+    const { manifest, edits } = await linkVersion(from, to, read)
+    await fs.writeFile(`${to}/${manifest}`, edits)
+    await fs.writeFile(`${to}/CURRENT`, `${manifest}\n`)
   } catch (error) {
-    throw new FileSystemError((error as NodeJS.ErrnoException).code ?? 'EIO', 'copy', from, error)
+    throw copyError(from, error)
   }
-  throw new FileSystemError('EBUSY', 'copy', from)
 }
 
 /** Copies a closed database without the torn end of its manifest, and syncs the files. */
@@ -28,23 +41,47 @@ export async function copyRepaired(from: string, to: string): Promise<void> {
     if (entry.isFile()) await syncFile(`${to}/${entry.name}`)
 }
 
-/** Returns false, and removes the partial copy, if LevelDB switched to a new version during the copy. */
-async function copyOnce(from: string, to: string, read: typeof readVersion): Promise<boolean> {
-  const { manifest, edits, tables } = await read(from)
-  const logs = (await fs.readdir(from)).filter((name) => name.endsWith('.log'))
-  await fs.writeFile(`${to}/${manifest}`, edits)
-  await fs.writeFile(`${to}/CURRENT`, `${manifest}\n`)
-  let isComplete = true
-  try {
-    for (const name of tables.keys()) await linkOrCopy(`${from}/${name}`, `${to}/${name}`)
-    for (const name of logs) await fs.copyFile(`${from}/${name}`, `${to}/${name}`, constants.COPYFILE_FICLONE)
-  } catch (error) {
-    // A file disappears only after LevelDB has written a version without it.
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-    isComplete = false
-  }
-  const now = await read(from)
-  if (isComplete && now.manifest === manifest && now.edits.length === edits.length) return true
-  for (const name of [manifest, 'CURRENT', ...tables.keys(), ...logs]) await fs.rm(`${to}/${name}`, { force: true })
-  return false
+/**
+ * Leaves exactly the SSTables of one version in `to`. A further round links only the output of the compactions since
+ * the previous one. Each compaction moves data to a deeper level, so their number is finite without writes.
+ */
+async function linkVersion(from: string, to: string, read: typeof readVersion): Promise<ManifestVersion> {
+  const linked = new Set(await filesIn(to, '.ldb'))
+  let version: ManifestVersion
+  let deleted: readonly string[] = []
+  do {
+    version = await read(from)
+    // LevelDB deletes an SSTable only after it has written a version without it.
+    for (const name of deleted)
+      if (version.tables.has(name)) throw new FileSystemError('ENOENT', 'link', `${from}/${name}`)
+    deleted = await linkTables(from, to, version, linked)
+  } while (deleted.length > 0)
+  for (const name of linked) if (!version.tables.has(name)) await fs.rm(`${to}/${name}`)
+  return version
 }
+
+/** Adds the SSTables of a version to `linked`. Returns those that no longer exist. */
+async function linkTables(
+  from: string,
+  to: string,
+  { tables }: ManifestVersion,
+  linked: Set<string>,
+): Promise<string[]> {
+  for (const name of tables.keys())
+    if (!linked.has(name))
+      await unlessDeleted(linkOrCopy(`${from}/${name}`, `${to}/${name}`).then(() => linked.add(name)))
+  return [...tables.keys()].filter((name) => !linked.has(name))
+}
+
+const filesIn = async (directory: string, suffix: string): Promise<string[]> =>
+  (await fs.readdir(directory)).filter((name) => name.endsWith(suffix))
+
+const unlessDeleted = (copying: Promise<unknown>): Promise<unknown> =>
+  copying.catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error
+  })
+
+const copyError = (from: string, error: unknown): FileSystemError =>
+  error instanceof FileSystemError
+    ? error
+    : new FileSystemError((error as NodeJS.ErrnoException).code ?? 'EIO', 'copy', from, error)

@@ -24,7 +24,7 @@ import {
 } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { isRecordKey } from '../format/keys.ts'
-import { copyDatabase, copyRepaired } from './leveldb-copy.ts'
+import { copyDatabase, copyRepaired, prepareDatabaseCopy } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { currentManifest } from './leveldb-manifest.ts'
@@ -395,6 +395,13 @@ export class LevelDbStore implements EngineStore {
 
   isTorn(number: number): Promise<boolean> {
     return hasTornManifest(this.describe(number))
+  }
+
+  /** It skips the later partitions, which are small and may be dropped meanwhile. */
+  async prepareCopy(from: number, to: number): Promise<void> {
+    const [source, target, first] = [this.describe(from), this.describe(to), `/records/${folderOf(FIRST_PARTITION)}`]
+    for (const path of ['', '/records', first]) await this.#fileSystem.makeDirectory(target + path)
+    for (const path of [first, '']) await prepareDatabaseCopy(source + path, target + path)
   }
 
   async copy(from: number, to: number, mode?: 'repairing'): Promise<void> {

@@ -282,7 +282,7 @@ export class PartitionedEngine implements StateEngine {
     })
   }
 
-  /** It excludes copies as well as writes, because a copy starts again whenever the files of a database change. */
+  /** It excludes copies as well as writes, because a slice may write to the log of its database. */
   async compactSlice({ gte, lt }: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
     return await this.withoutWrites(async () => {
       const layout = this.#layout
