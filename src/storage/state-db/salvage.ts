@@ -2,11 +2,10 @@
 // result has passed the checks of any snapshot and shares no file with the original. Historical reads would fail on it,
 // so it is only for a restore, which discards the history.
 import { ByteWriter } from '../../lib/bytes.ts'
-import { firstIndex } from '../../lib/first-index.ts'
 import type { KvMeta } from '../../kv/types.ts'
 import type { Clock } from '../../node/ports.ts'
 import { EngineLimiter } from './disk/engine-limiter.ts'
-import { scanRows, type Engine, type EngineRow, type EngineStore } from './disk/engine.ts'
+import { scanRows, type Engine, type EngineRange, type EngineRow, type EngineStore } from './disk/engine.ts'
 import { readStoredMeta, recoverWrites } from './disk/stored-state.ts'
 import { corruptionAt } from './format/decode-stored.ts'
 import { SnapshotStreamError, StateCorruptionError } from './format/errors.ts'
@@ -17,7 +16,8 @@ import { StateReceiver } from './snapshots/snapshot-receiver.ts'
 import { OpenSnapshots } from './snapshots/snapshot-sender.ts'
 import type { StateCheckOptions } from './snapshots/state-check.ts'
 
-const POINTERS_PER_CALL = 256
+const POINTERS_PER_CALL = 4_096
+const NO_VALUE = Buffer.alloc(0)
 /** Few, because each may hold a value of the maximum size. */
 const RECORDS_PER_CALL = 32
 
@@ -29,12 +29,14 @@ export async function salvageState(
 ): Promise<KvMeta> {
   const [where, number, limiter] = [store.describe(from), from + 1, new EngineLimiter()]
   const damaged = await store.open(from, 'existing')
+  let latest: Engine | undefined
   try {
     await recoverWrites(damaged, limiter, where)
     const { meta } = await readStoredMeta(damaged, where)
     options.onProgress?.(0, meta)
     await skipSweep(damaged, meta)
-    const engine = await withoutHistory(damaged, limiter, where, (keys) => options.onProgress?.(keys, meta))
+    latest = await store.open(number + 1, 'new')
+    const engine = await withoutHistory(damaged, latest, limiter, where, (keys) => options.onProgress?.(keys, meta))
     const copy = async () => ({ engine, where, dispose: async () => {} })
     const run = <T>(call: () => Promise<T>): Promise<T> => limiter.run(call)
     const snapshot = await new OpenSnapshots({ ...options, where, copy, run, operationCount: () => 0 }).open()
@@ -52,6 +54,8 @@ export async function salvageState(
     }
   } finally {
     await damaged.close()
+    await latest?.close()
+    await store.remove(number + 1)
   }
 }
 
@@ -63,28 +67,34 @@ async function skipSweep(engine: Engine, { retained }: KvMeta): Promise<void> {
   await batch.write()
 }
 
-/** Returns an engine whose scans skip replaced records. They are not even read, which could crash LevelDB. */
+/**
+ * Returns an engine whose scans skip replaced records. They are not even read, which could crash LevelDB. The empty
+ * engine `latest` sorts the keys of the other records, which need not fit in memory.
+ */
 async function withoutHistory(
   engine: Engine,
+  latest: Engine,
   limiter: EngineLimiter,
   where: string,
   onProgress: (keys: number) => void,
 ): Promise<Engine> {
-  const latest: string[] = []
-  for await (const rows of scanRows(engine, limiter, keyspaceRange(KEYSPACE.pointers), POINTERS_PER_CALL))
-    for (const [key, stored] of rows) latest.push(recordKey(decodePointer(key, stored).at).toString('latin1'))
-  latest.sort()
-  const recordsFrom = async (start: string): Promise<EngineRow[]> => {
-    const first = firstIndex(latest, (key) => key >= start)
-    onProgress(first)
-    const keys = latest.slice(first, first + RECORDS_PER_CALL).map((key) => Buffer.from(key, 'latin1'))
+  for await (const rows of scanRows(engine, limiter, keyspaceRange(KEYSPACE.pointers), POINTERS_PER_CALL)) {
+    const batch = latest.batch()
+    for (const [key, stored] of rows) batch.put(recordKey(decodePointer(key, stored).at), NO_VALUE)
+    await batch.write()
+  }
+  let done = 0
+  const recordsIn = async (range: EngineRange): Promise<EngineRow[]> => {
+    onProgress(done)
+    const keys = (await latest.rows(range, RECORDS_PER_CALL)).map(([key]) => key)
+    done += keys.length
     return (await engine.getMany(keys)).map((stored, nth) => {
       if (stored === undefined) throw corruptionAt(where, keys[nth]!, 'the latest record of a key is missing')
       return [keys[nth]!, stored]
     })
   }
   const rows: Engine['rows'] = (range, rowsMax) =>
-    isRecordKey(range.gte) ? recordsFrom(range.gte.toString('latin1')) : engine.rows(range, rowsMax)
+    isRecordKey(range.gte) ? recordsIn(range) : engine.rows(range, rowsMax)
   // A snapshot only reads.
   return { rows, getMany: (keys) => engine.getMany(keys) } as Engine
 }
