@@ -22,13 +22,16 @@ export interface ChildOptions extends Pick<ForkOptions, 'serialization'> {
    * itself. Without it, all output of the child is discarded.
    */
   readonly writeLine?: (line: string) => void
+  /** Makes the child's stderr a stream for the caller to read. Do not combine it with `writeLine`. */
+  readonly pipesStderr?: boolean
 }
 
 /** Runs a script in a new Node.js process with an IPC channel. */
 export function forkChild(program: string, args: readonly string[], options: ChildOptions): ChildProcess {
-  const { execArgv, writeLine, ...rest } = options
+  const { execArgv, writeLine, pipesStderr = false, ...rest } = options
   const preload = `--import=${pathToFileURL(packageFile(PRELOAD)).href}`
   const outputs = [1, 2].map((fd) => (writeLine === undefined ? 'ignore' : outputFor(fd)))
+  if (pipesStderr) outputs[1] = 'pipe'
   try {
     const child = fork(program, args, {
       ...rest,

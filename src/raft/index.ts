@@ -1,5 +1,6 @@
 // The public interface of the consensus core. Callers are the driver in node/, the simulator and the tests.
 export { RaftNode } from './raft-node.ts'
+export { isAsUpToDate } from './log.ts'
 export { beginConfiguration, openConfiguration, readConfState, writeConfState } from './conf-state-codec.ts'
 export type {
   ConfigurationOutcome,

@@ -149,8 +149,7 @@ export class RaftLog {
 
   /** True when a log that ends with `last` is at least as up to date as this one (§3.6.1). */
   isUpToDate(last: EntryId): boolean {
-    const own = this.last
-    return last.term > own.term || (last.term === own.term && last.index >= own.index)
+    return isAsUpToDate(last, this.last)
   }
 
   /**
@@ -354,4 +353,9 @@ export class RaftLog {
       else if (entry.index > this.#appliedIndex) this.#unappliedBytes += entryBytes(entry)
     }
   }
+}
+
+/** Compares the last entries of two logs: the later term wins, and within a term the longer log (§3.6.1). */
+export function isAsUpToDate(last: EntryId, own: EntryId): boolean {
+  return last.term > own.term || (last.term === own.term && last.index >= own.index)
 }

@@ -1,6 +1,6 @@
 // Finds the state that a member has distrusted and not replaced, and verifies a copy of it. If all members distrusted
 // their states together, these are the only data left.
-import { existsSync, promises as fs, statSync } from 'node:fs'
+import { promises as fs, statSync } from 'node:fs'
 import type { Distrust, RaftStorage } from '../node/ports.ts'
 import type { EntryId } from '../raft/index.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
@@ -11,6 +11,7 @@ import { classifyPointer, PointerFile, type StatePointer } from '../storage/stat
 import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
 import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
 import { hasEntry } from '../storage/wal/open-raft-log.ts'
+import { exists, provesDamage } from './damage.ts'
 import { copyVerified, manifestsWithoutCurrent, type VerifiedCopy } from './verified-copy.ts'
 
 interface DistrustedState {
@@ -33,14 +34,14 @@ const UNKNOWN: Distrust = { kind: 'verdict', reason: 'the reason is unknown' }
 /** Includes states that the node could not open, and would distrust if it had a peer. */
 export async function findDistrusted(group: string): Promise<DistrustedState[]> {
   const pointer = await readIntactPointer(group)
-  const names = existsSync(`${group}/state`) ? await fs.readdir(`${group}/state`) : []
+  const names = exists(`${group}/state`) ? await fs.readdir(`${group}/state`) : []
   const all = (distrust: Distrust): DistrustedState[] =>
     names.map((name) => ({ path: `${group}/state/${name}`, distrust }))
   if (pointer === undefined) return withLabels(all(fileFault(`${group}/pointer is missing, but a state exists`)))
   const status = classifyPointer(pointer)
   const path = `${group}/state/${pointer.state}`
   if (status.kind === 'trusted' || status.distrust === undefined) {
-    const isDamaged = existsSync(path) && (await manifestsWithoutCurrent(path)).length > 0
+    const isDamaged = exists(path) && (await manifestsWithoutCurrent(path)).length > 0
     return isDamaged ? [{ path, distrust: fileFault(`the state in ${path} is damaged: CURRENT is missing`) }] : []
   }
   const { distrust } = status
@@ -75,9 +76,10 @@ export async function copyDistrusted(
   let best: DistrustedCopy | undefined
   let failure: unknown
   for (const { path, distrust } of await findDistrusted(from)) {
-    const copy = await copyVerified(path, trial, { scope: 'everything', onProgress }).catch(
-      (error: unknown) => void (failure ??= error),
-    )
+    const copy = await copyVerified(path, trial, { scope: 'everything', onProgress }).catch((error: unknown) => {
+      if (!provesDamage(error)) throw error
+      failure ??= error
+    })
     // This also skips the empty state with which a member waits.
     if (copy !== undefined && copy.meta.index > (best?.meta.index ?? 0)) {
       best = { ...copy, distrust }

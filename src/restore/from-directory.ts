@@ -1,10 +1,10 @@
 // Creates a new cluster from the data directory of a stopped node. The source directory is never modified: its state
 // and log are copied first, because opening them writes to them.
 import { randomBytes } from 'node:crypto'
-import { constants, existsSync, promises as fs } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { constants, promises as fs } from 'node:fs'
 import type { KvMeta } from '../kv/types.ts'
 import type { Distrust, LostCluster, MemberInfo, RaftStorage, StateStorage } from '../node/ports.ts'
+import { withTemporaryDirectory } from '../platform/temporary-files.ts'
 import type { EntryId, LogEntry } from '../raft/index.ts'
 import type { DirectoryIdentity } from '../storage/identity-file.ts'
 import { lockReadOnly } from '../storage/directory-lock.ts'
@@ -14,6 +14,7 @@ import { readSmallFile } from '../storage/small-file.ts'
 import { classifyPointer, PointerFile, type StatePointer } from '../storage/state-db/disk/pointer-file.ts'
 import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
 import { hasEntry, openRaftLog } from '../storage/wal/open-raft-log.ts'
+import { exists } from './damage.ts'
 import { checkAgainstLog, copyDistrusted, findDistrusted, readIntactPointer } from './distrusted-state.ts'
 import { Replay } from './replay.ts'
 import { type RestoreResult, type RestoreDestination, StagingDirectory } from './staging-directory.ts'
@@ -29,7 +30,7 @@ export interface SurvivorIdentity {
 export async function readSurvivorIdentity(path: string): Promise<SurvivorIdentity> {
   const identity = (await readSmallFile(nodeFileSystem, `${path}/identity`)) as DirectoryIdentity | undefined
   if (identity === undefined) {
-    const reason = existsSync(path) ? 'it has no file named identity' : 'it does not exist, so check the path'
+    const reason = exists(path) ? 'it has no file named identity' : 'it does not exist, so check the path'
     throw new DataDirectoryError('INCOMPLETE', `${path} is not the data directory of a node: ${reason}`)
   }
   const { name, clusterId, members, lostClusters = [] } = identity
@@ -41,17 +42,14 @@ export async function readSurvivorIdentity(path: string): Promise<SurvivorIdenti
  * using it.
  */
 export async function withDirectoryLock<T>(path: string, work: () => Promise<T>): Promise<T> {
-  const scratch = await fs.mkdtemp(`${tmpdir()}/quorate-lock-`)
-  try {
+  return await withTemporaryDirectory('lock', async (scratch) => {
     const lock = await lockReadOnly(path, scratch)
     try {
       return await work()
     } finally {
       await lock?.release()
     }
-  } finally {
-    await fs.rm(scratch, { recursive: true, force: true })
-  }
+  })
 }
 
 export interface DirectoryRestoreOptions {
@@ -143,19 +141,14 @@ async function copyState(from: string, to: string, onProgress: VerifyProgress | 
 /** Rejects if there is no current state, or if the member has distrusted it. */
 async function usablePointer(group: string): Promise<StatePointer> {
   const pointer = await readIntactPointer(group)
-  const exists = pointer !== undefined && (await isDirectory(`${group}/state/${pointer.state}`))
-  if (!exists) throw new DataDirectoryError('INCOMPLETE', `${group} has no state, or no intact pointer file`)
+  const state = pointer && (await nodeFileSystem.stat(`${group}/state/${pointer.state}`))
+  if (pointer === undefined || state?.isDirectory !== true)
+    throw new DataDirectoryError('INCOMPLETE', `${group} has no state, or no intact pointer file`)
   const [distrusted] = classifyPointer(pointer).kind === 'waiting' ? [] : await findDistrusted(group)
   if (distrusted !== undefined)
     throw new DataDirectoryError('INCOMPLETE', `the state in ${group} is not trusted: ${distrusted.distrust.reason}`)
   return pointer
 }
-
-const isDirectory = (path: string): Promise<boolean> =>
-  fs.stat(path).then(
-    (found) => found.isDirectory(),
-    () => false,
-  )
 
 const copy = (from: string, to: string): Promise<void> =>
   fs.cp(from, to, { recursive: true, dereference: true, mode: constants.COPYFILE_FICLONE })
@@ -167,10 +160,10 @@ export async function openCopiedLog(
   scratch: string,
   applied: number,
 ): Promise<RaftStorage | undefined> {
-  if (applied > 0 && !existsSync(`${from}/log`)) return undefined
+  if (applied > 0 && !exists(`${from}/log`)) return undefined
   await copy(`${from}/log`, `${scratch}/log`)
   // The log has a second copy of the vote.
-  if (existsSync(`${from}/vote`)) await copy(`${from}/vote`, `${scratch}/vote`)
+  if (exists(`${from}/vote`)) await copy(`${from}/vote`, `${scratch}/vote`)
   return await openRaftLog({
     fileSystem: nodeFileSystem,
     directory: `${scratch}/log`,

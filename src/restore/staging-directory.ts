@@ -19,6 +19,7 @@ import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { openStateStorage, prepareLevelDb } from '../storage/state-db/index.ts'
 import { openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { syncFile } from '../platform/files.ts'
+import { removeOnExit } from '../platform/temporary-files.ts'
 import { newAdministrator, bootstrapEntries } from './bootstrap-entries.ts'
 import { Replay } from './replay.ts'
 
@@ -65,11 +66,13 @@ export class StagingDirectory {
   readonly #member: MemberInfo
   /** Directories that this restore created, outermost first. */
   readonly #created: readonly string[]
+  readonly #cancelRemoval: () => void
 
   private constructor(destination: RestoreDestination, directory: DataDirectory, created: readonly string[]) {
     this.#destination = destination
     this.#directory = directory
     this.#created = created
+    this.#cancelRemoval = removeOnExit(directory.path)
     this.#member = { id: directory.identity.nodeId, name: destination.name, peer: destination.peer }
   }
 
@@ -143,6 +146,9 @@ export class StagingDirectory {
     const { clusterId } = this.#directory.identity
     await this.#recordRestoredIndex(restoredIndex)
     await this.#directory.close()
+    await syncTree(`${this.#directory.path}/groups`)
+    // From here on, the staging directory tells a rerun that the moved files are leftovers.
+    this.#cancelRemoval()
     await publish(this.#destination.dataDir)
     const { revision, liveKeys: keys } = current.meta
     return { clusterId, revision, keys, tokens: tokens.size, isOpen: mode !== 'enforce', stores }
@@ -152,6 +158,7 @@ export class StagingDirectory {
   async abandon(): Promise<void> {
     await this.#directory.close()
     await remove(this.#destination.dataDir, this.#created)
+    this.#cancelRemoval()
   }
 
   /** Joining members copy the list of lost clusters. They use the index to tell inherited purges from new ones. */
@@ -222,7 +229,6 @@ async function syncTree(path: string): Promise<void> {
 }
 
 async function publish(path: string): Promise<void> {
-  await syncTree(`${path}/${STAGING}/groups`)
   for (const name of CONTENT) {
     await fs.rename(`${path}/${STAGING}/${name}`, `${path}/${name}`)
     await nodeFileSystem.syncDirectory(path)

@@ -1,13 +1,13 @@
 // Finds a store's node directory in the data directory of a machine, and checks which machine owns a data directory.
-import { existsSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { machineOfMember, MAIN_STORE } from '../api/stores.ts'
 import { STORES_DIRECTORY } from '../storage/data-directory.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { nodeDirectory, readStoreDirectories } from '../stores/store-directory.ts'
+import { exists } from './damage.ts'
 import { readSurvivorIdentity } from './from-directory.ts'
 
-const isNodeDirectory = (path: string): boolean => existsSync(join(path, 'identity'))
+const isNodeDirectory = (path: string): boolean => exists(join(path, 'identity'))
 
 /** Lists the stores that have data on a machine. Copies that were set aside are omitted. */
 async function storeNodesIn(dataDir: string): Promise<{ readonly store: string; readonly path: string }[]> {
@@ -20,7 +20,7 @@ async function storeNodesIn(dataDir: string): Promise<{ readonly store: string; 
 export async function resolveSource(path: string, store: string): Promise<string> {
   if (store === MAIN_STORE) return path
   const isMachine =
-    existsSync(join(path, STORES_DIRECTORY)) ||
+    exists(join(path, STORES_DIRECTORY)) ||
     (isNodeDirectory(path) && (await storeOfDirectory(path, store)) === MAIN_STORE)
   if (!isMachine) return path
   const all = await storeNodesIn(path)

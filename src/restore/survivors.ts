@@ -1,14 +1,15 @@
 // Compares the surviving data directories of a cluster that has lost its quorum. Each is restored into a temporary
 // directory, so that exactly those count as usable that `quorate restore` accepts.
-import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import type { Logger as PinoLogger } from 'pino'
 import { asError } from '../lib/errors.ts'
 import { hashToHex } from '../lib/hash.ts'
-import type { EntryId } from '../raft/index.ts'
+import { withTemporaryDirectory } from '../platform/temporary-files.ts'
+import { isAsUpToDate, type EntryId } from '../raft/index.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { withoutAdvice } from '../storage/state-db/format/errors.ts'
 import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
+import { provesDamage } from './damage.ts'
 import { findDistrusted } from './distrusted-state.ts'
 import { dryRunRestore } from './dry-run.ts'
 import {
@@ -63,8 +64,11 @@ export async function examineSurvivor(
     clusterId = identity.clusterId
     return { ...identity, ...(await tryRestore(path, observe)) }
   } catch (error) {
-    checkIsDamage(error)
-    const inLog = path === undefined ? undefined : await lastInLog(path, logger).catch(checkIsDamage)
+    checkIsDamage(error, given)
+    const inLog =
+      path === undefined
+        ? undefined
+        : await lastInLog(path, logger).catch((failure: unknown) => checkIsDamage(failure, given))
     const known = [...seen, ...(inLog === undefined ? [] : [inLog])].map((last) => ({ last }))
     return { path: given, reason: withoutAdvice(asError(error)), clusterId, last: mostUpToDate(known)?.last }
   }
@@ -78,7 +82,7 @@ async function tryRestore(
   const attempt = (acceptsDistrusted: boolean) =>
     dryRunRestore((destination) => restoreDirectory(destination, path, { acceptsDistrusted, onProgress }))
   const { source } = await attempt(false).catch(async (error: unknown) => {
-    if (!isDamage(error) || (await findDistrusted(`${path}/groups/0`)).length === 0) throw error
+    if (!provesDamage(error) || (await findDistrusted(`${path}/groups/0`)).length === 0) throw error
     return await attempt(true)
   })
   const { meta, last, isLogDamaged, distrust } = source
@@ -100,18 +104,14 @@ async function tryRestore(
 }
 
 async function lastInLog(path: string, logger: PinoLogger): Promise<EntryId | undefined> {
-  const scratch = await fs.mkdtemp(`${tmpdir()}/quorate-recover-`)
-  try {
+  return await withTemporaryDirectory('recover', async (scratch) => {
     const log = await withDirectoryLock(path, () => openCopiedLog({ logger }, `${path}/groups/0`, scratch, Infinity))
     await log?.close()
     return log?.recovered.tail.prev
-  } finally {
-    await fs.rm(scratch, { recursive: true, force: true })
-  }
+  })
 }
 
 const NO_SPACE: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'DISK_FULL', 'SHORT_WRITE'])
-const NOT_DAMAGE: ReadonlySet<unknown> = new Set(['LOCKED', 'INTERRUPTED', 'EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN'])
 
 /** LevelDB's errors have only the text of the system's error. */
 const isTemporaryDirectoryFault = ({ code, syscall, message, cause }: NodeJS.ErrnoException): boolean =>
@@ -120,25 +120,26 @@ const isTemporaryDirectoryFault = ({ code, syscall, message, cause }: NodeJS.Err
   /No space left on device|Disk quota exceeded/.test(message) ||
   (cause instanceof Error && isTemporaryDirectoryFault(cause))
 
-function isDamage(thrown: unknown): boolean {
-  const error: NodeJS.ErrnoException = asError(thrown)
-  return !NOT_DAMAGE.has(error.code) && !isTemporaryDirectoryFault(error)
+/** Throws unless the error proves that the directory is unusable. */
+function checkIsDamage(thrown: unknown, path: string): undefined {
+  if (provesDamage(thrown)) return undefined
+  const { code, reason } = describeFailure(asError(thrown))
+  const message =
+    `${path} could not be examined, and may be intact: ${reason}. Correct that, and run the command again. ` +
+    'If you omit this directory from the command instead, you lose any acknowledged writes that only it has'
+  throw Object.assign(new Error(message, { cause: thrown }), { code })
 }
 
-/** Throws if the error says nothing about the directory, because skipping that directory could lose writes. */
-function checkIsDamage(thrown: unknown): undefined {
-  if (isDamage(thrown)) return undefined
-  const error = asError(thrown)
-  if (!isTemporaryDirectoryFault(error)) throw error
-  throw new DataDirectoryError(
-    'NOT_WRITABLE',
-    `a trial restore in ${tmpdir()} failed: ${error.message}. Set TMPDIR to a directory with twice the space of the largest data directory`,
-    error,
-  )
+function describeFailure(error: NodeJS.ErrnoException): { readonly code: string; readonly reason: string } {
+  const { code = 'INTERNAL', message } = error
+  if (isTemporaryDirectoryFault(error)) {
+    const remedy = 'Set TMPDIR to a directory with twice the space of the largest data directory'
+    return { code: 'NOT_WRITABLE', reason: `a trial restore in ${tmpdir()} failed: ${message}. ${remedy}` }
+  }
+  return { code, reason: code === 'EACCES' ? `${message}. This user lacks the permission to read it` : message }
 }
 
-/** Compares logs as Raft does: the one with the higher last term is more up to date, or else the longer one. */
-export const isLater = (a: EntryId, b: EntryId): boolean => a.term > b.term || (a.term === b.term && a.index > b.index)
+export const isLater = (a: EntryId, b: EntryId): boolean => !isAsUpToDate(b, a)
 
 export const mostUpToDate = <T extends { readonly last: EntryId }>(all: readonly T[]): T | undefined =>
   all.reduce<T | undefined>(

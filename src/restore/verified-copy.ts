@@ -9,13 +9,11 @@ import { forkChild } from '../platform/fork-child.ts'
 import { SET_ASIDE } from '../storage/state-db/disk/distrust.ts'
 import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
 import type { VerifyProgress } from '../storage/state-db/snapshots/state-check.ts'
+import { explainExit } from './damage.ts'
 import type { VerifyMessage, VerifyOutcome, VerifyScope } from './verify-main.ts'
 
 /** Built from verify-main.ts. */
 const PROGRAM = 'dist/bundle/verify.js'
-
-/** The signals and exit codes that do not indicate a crash in native code, and thus say nothing about the state. */
-const INTERRUPTIONS: ReadonlySet<unknown> = new Set(['SIGKILL', 'SIGTERM', 'SIGINT', 'SIGHUP', 0, 1])
 
 export interface VerifiedCopy {
   /** The number of the rebuilt state, which has no history. Opening it removes the others. */
@@ -51,7 +49,13 @@ export async function manifestsWithoutCurrent(state: string): Promise<string[]> 
 }
 
 async function runChild(states: string, { scope, onProgress }: CopyOptions): Promise<VerifyOutcome> {
-  const child = forkChild(packageFile(PROGRAM), [states, scope], { execArgv: [], serialization: 'advanced' })
+  const child = forkChild(packageFile(PROGRAM), [states, scope], {
+    execArgv: [],
+    serialization: 'advanced',
+    pipesStderr: true,
+  })
+  let stderr = ''
+  child.stderr?.on('data', (chunk: Buffer) => (stderr += chunk.toString()))
   let outcome: VerifyOutcome | undefined
   child.on('message', (message: VerifyMessage) => {
     if (message.kind === 'progress') onProgress?.(message.keys, message.meta)
@@ -59,9 +63,7 @@ async function runChild(states: string, { scope, onProgress }: CopyOptions): Pro
   })
   const [exitCode, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null]
   if (outcome !== undefined) return outcome
-  const end = signal ?? `exit code ${exitCode}`
-  if (!INTERRUPTIONS.has(signal ?? exitCode)) return { kind: 'damaged', detail: `reading it crashes LevelDB (${end})` }
-  throw Object.assign(new Error(`the process that verifies the state has stopped (${end}); try again`), {
-    code: 'INTERRUPTED',
-  })
+  const { isDamage, cause } = explainExit(signal ?? exitCode!, stderr)
+  if (isDamage) return { kind: 'damaged', detail: `reading it crashes LevelDB (${cause})` }
+  return { kind: 'failed', code: 'INTERRUPTED', message: `the process that verifies the state has stopped (${cause})` }
 }

@@ -1,14 +1,15 @@
 // The child process of verified-copy.ts. It rebuilds state 1 in a directory of copies.
 import { recordHash, rowHash } from '../kv/digest.ts'
 import type { KvMeta } from '../kv/types.ts'
-import { DecodeError } from '../lib/bytes.ts'
 import { asError } from '../lib/errors.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../storage/state-db/disk/leveldb-engine.ts'
 import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
+import { prepareLevelDb } from '../storage/state-db/index.ts'
 import { salvageState } from '../storage/state-db/salvage.ts'
 import { verifyStored } from '../storage/state-db/verify.ts'
 import { systemClock } from '../system-clock.ts'
+import { provesDamage } from './damage.ts'
 
 /** Which part of a state must be intact. */
 export type VerifyScope = 'current-data' | 'everything'
@@ -31,7 +32,8 @@ function onProgress(keys: number, meta: KvMeta): void {
 }
 
 async function run(directory: string, scope: VerifyScope): Promise<VerifyOutcome> {
-  const store = new LevelDbStore(directory, nodeFileSystem, LEVELDB_DEFAULTS)
+  const leveldb = { ...LEVELDB_DEFAULTS, ...(await prepareLevelDb(directory)) }
+  const store = new LevelDbStore(directory, nodeFileSystem, leveldb)
   const options = { recordDigest: recordHash, rowDigest: rowHash, clock: systemClock, onProgress }
   const state = (await store.isTorn(1)) ? 2 : 1
   if (state === 2) await store.copy(1, 2, 'repairing')
@@ -42,8 +44,8 @@ async function run(directory: string, scope: VerifyScope): Promise<VerifyOutcome
 function outcomeOf(error: Error & { readonly code?: unknown }): VerifyOutcome {
   if (error instanceof StateCorruptionError) return { kind: 'damaged', detail: error.detail }
   const { code, message } = error
-  const isDamage = error instanceof DecodeError || typeof code !== 'string' || code === 'ENOENT'
-  return isDamage ? { kind: 'damaged', detail: message } : { kind: 'failed', code, message }
+  if (provesDamage(error)) return { kind: 'damaged', detail: message }
+  return { kind: 'failed', code: typeof code === 'string' ? code : 'INTERNAL', message }
 }
 
 process.on('disconnect', () => process.exit())

@@ -9,6 +9,7 @@ import { recordHash, rowHash } from '../../src/kv/digest.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import { ByteReader } from '../../src/lib/bytes.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { mostUpToDate } from '../../src/restore/survivors.ts'
 import { bootstrapConfiguration } from '../../src/server/open-directory.ts'
 import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
 import { purgeListsFrom } from '../../src/storage/state-db/format/keys.ts'
@@ -231,6 +232,69 @@ it.each([
   const { exitCode, stdout, stderr } = await run(['recover', source, outdated])
   expect([exitCode, String(stdout), stderr]).toEqual([1, '', expect.stringContaining('Set TMPDIR')])
   expect(stderr.match(/Set TMPDIR/g)).toHaveLength(1)
+})
+
+async function expectNoAdvice(cause) {
+  const { exitCode, stdout, stderr } = await run(['recover', source, outdated])
+  expect([exitCode, String(stdout), stderr]).toEqual([1, '', expect.stringContaining(cause)])
+  expect(stderr).toMatch(/n1's copy could not be examined.*omit this directory.*lose any acknowledged writes/)
+  expect(stderr).not.toMatch(/is damaged|backup/)
+}
+
+it.each(['EACCES', 'EIO', 'ESTALE', undefined])(
+  'recover recommends nothing after an error with the code %s',
+  async (code) => {
+    vi.spyOn(fs.promises, 'cp').mockRejectedValueOnce(Object.assign(new Error('the cause'), { code }))
+    await expectNoAdvice('the cause')
+  },
+)
+
+it.each(['identity', 'groups/0/pointer', 'groups/0/state', 'groups/0/log', 'groups/0/vote'])(
+  'recover does not take an inaccessible %s for a missing one',
+  async (name) => {
+    // Unlike permissions, a loop of links also stops root.
+    remove(join(source, name))
+    fs.symlinkSync(join(source, name), join(source, name))
+    await expectNoAdvice('ELOOP')
+  },
+)
+
+it('recover does not settle for an older distrusted state if it cannot read the later one', async () => {
+  remove(join(source, 'groups/0/pointer'))
+  copy(join(outdated, 'groups/0/state/1'), join(source, 'groups/0/state/2'))
+  vi.spyOn(fs.promises, 'cp').mockRejectedValueOnce(Object.assign(new Error('the cause'), { code: 'EACCES' }))
+  await expectNoAdvice('lacks the permission')
+})
+
+/** Runs the code at the start of the next process that verifies a state. */
+function inNextVerification(code) {
+  const script = join(root, 'fault.cjs')
+  fs.writeFileSync(script, `require('node:fs').writeFileSync(__filename, ''); ${code}`)
+  vi.stubEnv('NODE_OPTIONS', `--max-old-space-size=32 --require ${script}`)
+}
+
+it.each([
+  ['heap out of memory', 'for (const all = []; ; ) all.push(Array(1e5).fill(0))'],
+  ['SIGKILL', 'process.kill(process.pid, "SIGKILL")'],
+  ['exit code 7', 'process.exit(7)'],
+  ['a bug', 'require("node:fs").promises.readdir = () => Promise.reject(new TypeError("a bug"))'],
+])('recover recommends nothing if the verification ends with %s', async (cause, code) => {
+  inNextVerification(code)
+  await expectNoAdvice(cause)
+})
+
+it.each(['SIGABRT', 'SIGSEGV'])('a verification that crashes with %s counts as damage', async (signal) => {
+  inNextVerification(`process.kill(process.pid, '${signal}')`)
+  expect(await recoverFrom(source)).toEqual({ output: expect.stringContaining(`crashes LevelDB (${signal})`) })
+})
+
+it('a later term beats a longer log, and the first of two equal directories is chosen', () => {
+  const ascending = [1, 2, 3].flatMap((term) => [1, 2, 3].map((index) => ({ term, index })))
+  for (const [a, first] of ascending.entries())
+    for (const [b, second] of ascending.entries()) {
+      const directories = [{ last: first }, { last: second }]
+      expect(mostUpToDate(directories)).toBe(directories[b > a ? 1 : 0])
+    }
 })
 
 const usedBytes = (path) => fs.readFileSync(path).findLastIndex((byte) => byte !== 0) + 1

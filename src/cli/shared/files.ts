@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { Stats } from 'node:fs'
 import { open, readdir, readlink, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
+import { removeOnExit } from '../../platform/temporary-files.ts'
 import { syncParent } from '../../storage/make-directories.ts'
 import { CommandFailure, EXIT } from './output.ts'
 
@@ -44,6 +45,7 @@ export async function replaceFile<T>(
   await removeLeftovers(target)
   const temporary = `${target}.${randomBytes(4).toString('hex')}.partial`
   const handle = await open(temporary, 'wx', 0o600)
+  const cancelRemoval = removeOnExit(temporary)
   try {
     // Unlike write, writeFile continues after a short write until the chunk is written or the disk is full.
     const result = await fill((chunk) => handle.writeFile(chunk))
@@ -59,6 +61,8 @@ export async function replaceFile<T>(
     await handle.close().catch(() => {})
     await rm(temporary, { force: true })
     throw error
+  } finally {
+    cancelRemoval()
   }
 }
 

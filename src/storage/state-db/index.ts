@@ -59,13 +59,13 @@ export interface OpenStateOptions extends Partial<StateDbLimits>, Pick<TornState
  * Makes LevelDB read the files of all states opened later instead of mapping them into memory. If that fails, the
  * returned options limit the number of open files. Temporarily creates `maps` in `directory`.
  */
-export async function prepareLevelDb(directory: string, logger: Logger): Promise<Partial<LevelDbOptions>> {
+export async function prepareLevelDb(directory: string, logger?: Logger): Promise<Partial<LevelDbOptions>> {
   if (!LEVELDB_MAPS_FILES) return {}
   try {
     await keepFilesUnmapped(`${directory}/maps`)
     return {}
   } catch (error) {
-    logger.warn(
+    logger?.warn(
       { error: String(error) },
       'LevelDB maps its files into memory (higher memory use, slower disk reads); the data directory should support hard links',
     )
