@@ -82,7 +82,7 @@ import {
   type RegistrationOptions,
   type UpdatableRegistration,
 } from './coordination/registration.ts'
-import { runOnce, type RunOnceOptions } from './coordination/run-once.ts'
+import { Jobs, type RunOnceOptions } from './coordination/run-once.ts'
 import { asLockedCall, Drain } from './sessions/drain.ts'
 import { Semaphore } from './coordination/semaphore.ts'
 import { type Defaults, Settings, type SettingsOptions } from './settings/settings.ts'
@@ -135,6 +135,7 @@ export class Client {
   readonly #ports: ClientPorts
   /** The open clients that `store` and `shards` have returned. */
   readonly #children = new Set<Client>()
+  #jobs: Jobs | undefined
   #parent: Client | undefined
   #shutdown: Promise<boolean> | undefined
   /** Manages accounts, roles and tokens. */
@@ -517,7 +518,8 @@ export class Client {
    * completion is recorded in the key `cron/JOB/SLOT`.
    * - The call waits while another client runs the job, and during an outage.
    * - If `body` throws, the call rejects and the next caller runs the job. After a retryable `ClientError` or the loss
-   *   of the lock, the call tries again instead.
+   *   of the lock, the call tries again instead. After three runs that lost the lock, it rejects with LEASE_NOT_FOUND.
+   * - Concurrent calls of one client for a slot share the first call's run. If that fails, they all reject.
    * - A job that is interrupted runs again, so make it safe to run twice, and pass the lock as `fence` to its writes.
    */
   runOnce(
@@ -526,7 +528,8 @@ export class Client {
     body: (lock: Lock) => unknown,
     options: RunOnceOptions = {},
   ): Promise<boolean> {
-    return runOnce(this.#core, (...call) => this.withLock(...call), { job, slot, body }, options)
+    this.#jobs ??= new Jobs(this.#core, (...call) => this.withLock(...call))
+    return this.#jobs.runOnce(job, slot, body, options)
   }
 
   /** Reads the holder and the waiters of a lock. */

@@ -162,6 +162,7 @@ function clientClock(clock: VirtualClock, link: ClientLink): ClientClock {
     clock.after(delayMs, callback, optionsOf(routine))
   return {
     now: clock.now,
+    wallMs: clock.wallMs,
     skipsIdleTime: true,
     after: (delayMs, callback, routine) => clock.after(delayMs, callback, { ...optionsOf(routine), isAwaited: true }),
     inBackground,

@@ -205,7 +205,7 @@ describe('identifies the cause', () => {
     ],
     [
       'different releases',
-      { cluster: { members: four.slice(0, 3).map((one, at) => ({ ...one, version: at === 0 ? '0.10.0' : '0.9.0' })) } },
+      { cluster: { members: ['0.10.0', '0.9.0', '0.9.0'].map((version, at) => member(`n${at + 1}`, { version })) } },
       ['note: the members run 0.9.0 and 0.10.0'],
     ],
     ['an unfinished upgrade', { cluster: { clusterVersion: 3 } }, ['note: the upgrade is not finished']],

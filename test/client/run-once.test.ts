@@ -1,5 +1,6 @@
 // runOnce: one completion for each slot, also beside applications that write the markers themselves, and the removal of
 // old markers.
+import { once } from 'node:events'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Client, ClientError } from '../../src/client/index.ts'
 import { deferred } from '../../src/lib/deferred.ts'
@@ -10,10 +11,11 @@ import { SEED } from '../support/seed.ts'
 
 const nothing = () => {}
 const marker = (atMs) => ({ runOnce: true, rememberMs: 1, atMs })
+const outcomeOf = (promise) => promise.catch((error) => error)
 const DAY_MS = 86_400_000
 
-async function start() {
-  const cluster = await testCluster({ nodes: 1, realTime: false, seed: 1 })
+async function start(nodes = 1) {
+  const cluster = await testCluster({ nodes, realTime: false, seed: 1 })
   onTestFinished(() => cluster.close())
   return { cluster, anna: cluster.client({ strict: true }), ben: cluster.client({ strict: true }) }
 }
@@ -38,12 +40,9 @@ test('a slot runs once among overlapping calls and the recipe, whichever is firs
   const calls = [(...call) => anna.runOnce(...call), (...call) => recipe(ben, ...call)]
   for (const [slot, order] of [calls, calls.toReversed()].entries()) {
     const run = vi.fn()
-    expect(await Promise.all([...order, ...order].map((call) => call('job', slot, run)))).toEqual([
-      true,
-      false,
-      false,
-      false,
-    ])
+    const others = []
+    run.mockImplementation(() => void others.push(...order.map((call) => call('job', slot, run))))
+    expect([await order[0]('job', slot, run), await Promise.all(others)]).toEqual([true, [false, false]])
     expect(run).toHaveBeenCalledOnce()
   }
 })
@@ -77,6 +76,111 @@ test('a job whose lock is released by force runs again', async () => {
   const run = vi.fn().mockImplementationOnce(release)
   expect(await anna.runOnce('job', 1, run, { onProblem: nothing })).toBe(true)
   expect(run).toHaveBeenCalledTimes(2)
+})
+
+test.for([nothing, () => Promise.reject(new Error('failed'))])(
+  'a job that always loses its lock runs three times',
+  async (end) => {
+    const { cluster, anna, ben } = await start()
+    const run = vi.fn(async ({ signal }) => {
+      await ben.revokeLease((await ben.lockInfo('cron/job')).holder.lease)
+      await once(signal, 'abort')
+      return end()
+    })
+    const result = outcomeOf(anna.runOnce('job', 1, run, { onProblem: nothing }))
+    await cluster.advance('2m')
+    expect(run).toHaveBeenCalledTimes(3)
+    expect(await result).toMatchObject({
+      retryable: false,
+      outcome: 'unknown',
+      message: expect.stringContaining('ttlMs'),
+    })
+  },
+)
+
+test('a lagging node neither hides a new marker nor shows a deleted one', async () => {
+  const { cluster, anna } = await start(3)
+  const readers = Array.from({ length: 6 }, () => cluster.client({ readFrom: 'any' }))
+  const runAll = async (slotOf) => {
+    const results = Promise.all(
+      readers.map((client, at) => client.runOnce('job', slotOf(at), nothing, { onProblem: nothing })),
+    )
+    await cluster.advance('2m')
+    return results
+  }
+  await runAll((at) => at)
+  await cluster.partition('follower')
+  await anna.deleteRange({ prefix: 'cron/' })
+  expect(await runAll((at) => at)).not.toContain(false)
+  for (const slot of 'abcdef') expect((await runAll(() => slot)).filter(Boolean)).toHaveLength(1)
+})
+
+/** Ben holds the lock until `release` is called. */
+async function blocked() {
+  const started = await start()
+  const lock = await started.ben.lock('cron/job')
+  return { ...started, release: () => lock.release() }
+}
+
+describe('concurrent calls of one client', () => {
+  test('take one position in the queue, whatever their slots, and skip a completed slot immediately', async () => {
+    const { cluster, anna, ben, release } = await blocked()
+    await ben.put('cron/job/done', '')
+    const run = vi.fn()
+    const calls = Array.from({ length: 2_000 }, (_, at) => anna.runOnce('job', at % 20, run))
+    await cluster.settled()
+    expect(await anna.runOnce('job', 'done', run)).toBe(false)
+    expect(await anna.withLock('other', async () => (await ben.lockInfo('cron/job')).queue.length)).toBe(1)
+    await release()
+    expect([(await Promise.all(calls)).filter(Boolean).length, run.mock.calls.length]).toEqual([20, 20])
+  })
+
+  test('all reject if their run fails, and the next call runs the job', async () => {
+    const { anna } = await start()
+    const failure = new Error('failed')
+    const run = vi.fn().mockRejectedValueOnce(failure)
+    expect(await Promise.all([1, '1'].map((slot) => outcomeOf(anna.runOnce('job', slot, run))))).toEqual([
+      failure,
+      failure,
+    ])
+    expect(await anna.runOnce('job', 1, run)).toBe(true)
+  })
+
+  test.for([0, 1, 2, 3])('continue if call %i is aborted, and never run its function', async (aborted) => {
+    const { cluster, anna, release } = await blocked()
+    const [controller, ran] = [new AbortController(), []]
+    const calls = ['a', 'a', 'b', 'b'].map((slot, at) =>
+      outcomeOf(
+        anna.runOnce('job', slot, () => ran.push(at), { signal: at === aborted ? controller.signal : undefined }),
+      ),
+    )
+    await cluster.settled()
+    controller.abort()
+    expect(await calls[aborted]).toMatchObject({ code: 'ABORTED', outcome: 'not-applied' })
+    await release()
+    expect((await Promise.all(calls)).toSpliced(aborted, 1).map(String).sort()).toEqual(['false', 'true', 'true'])
+    expect(ran).not.toContain(aborted)
+  })
+
+  test('continue if a job stops because its own call is aborted', async () => {
+    const { anna } = await start()
+    const controller = new AbortController()
+    const { signal } = controller
+    const first = outcomeOf(anna.runOnce('job', 1, () => (controller.abort(), signal.throwIfAborted()), { signal }))
+    expect([await anna.runOnce('job', 1, nothing), await first]).toEqual([true, signal.reason])
+  })
+
+  test.for(['shutdown', 'close'])('stop waiting for a hung job after %s', async (method) => {
+    const { cluster, anna } = await start()
+    vi.spyOn(process, 'emitWarning').mockImplementation(nothing)
+    onTestFinished(() => void vi.restoreAllMocks())
+    await anna.runOnce('job', 'done', nothing)
+    const [, ...calls] = [1, 1, 2, 3].map((slot) => outcomeOf(anna.runOnce('job', slot, () => new Promise(nothing))))
+    await cluster.settled()
+    void anna[method]()
+    calls.push(outcomeOf(anna.runOnce('job', 'done', nothing)))
+    expect((await Promise.all(calls)).map(({ code }) => code)).toEqual(Array(4).fill('CLOSED'))
+  })
 })
 
 test('a job that releases its own lock fails instead of running again', async () => {
@@ -135,6 +239,46 @@ test.for(['', 'a/', NaN, new Date(0)])('the slot %j is rejected', async (slot) =
 })
 
 describe('a marker', () => {
+  test('stays for as long as its slot is requested without rememberMs, and with Infinity', async () => {
+    const { cluster, anna } = await start()
+    await anna.runOnce('job', 'forever', nothing, { rememberMs: Infinity })
+    await anna.runOnce('job', 'requested', nothing, { rememberMs: 4 * DAY_MS })
+    const [requested, fixed] = [vi.fn(), vi.fn()]
+    for (let day = 0; day < 12; day++) {
+      await anna.runOnce('job', `day ${day}`, nothing)
+      await anna.runOnce('job', 'requested', requested)
+      await anna.runOnce('job', 'fixed', fixed, { rememberMs: 7 * DAY_MS })
+      await cluster.advance(DAY_MS)
+    }
+    expect([requested.mock.calls.length, fixed.mock.calls.length]).toEqual([0, 2])
+    const renewed = await anna.get('cron/job/requested')
+    expect([renewed.version, renewed.text()]).toEqual([6, '{"runOnce":true,"rememberMs":345600000}'])
+    expect((await anna.get('cron/job/forever')).text()).toBe('{"runOnce":true,"rememberMs":9007199254740991}')
+  })
+
+  test('is not renewed over a concurrent write, and its call still resolves', async () => {
+    const { cluster, anna, ben } = await start()
+    await anna.runOnce('job', 1, nothing)
+    await cluster.advance(4 * DAY_MS)
+    const onProblem = vi.fn()
+    const calls = [anna, ben].map((client) => client.runOnce('job', 1, nothing, { onProblem }))
+    expect([await Promise.all(calls), onProblem.mock.calls]).toEqual([[false, false], []])
+    expect((await anna.get('cron/job/1')).version).toBe(2)
+  })
+
+  test('of the application is never changed, however similar it is', async () => {
+    const { cluster, anna } = await start()
+    const own = '{"runOnce":true,"rememberMs":1}'
+    const values = ['null', `${own}\n`, `\ufeff${own}`, '{"rememberMs":1,"runOnce":true}', own.replace('true', 'false')]
+    values.push(...['-1', '1.5', '1.0', '"1"', '1,"atMs":null', '1,"by":"me"'].map((text) => own.replace('1', text)))
+    for (const [slot, value] of values.entries()) await anna.put(`cron/job/${slot}`, value)
+    const { revision } = await anna.put(`cron/job/${values.length}`, own, { ttlMs: DAY_MS })
+    await cluster.advance('1h')
+    for (const slot of await slotsOf(anna)) expect(await anna.runOnce('job', slot, nothing)).toBe(false)
+    await anna.runOnce('job', 'new', nothing)
+    expect((await anna.diff({ prefix: 'cron/' }, { since: revision })).keys).toHaveLength(1)
+  })
+
   test('outlives its client, a restart and a compaction, and is removed after its own time', async () => {
     const { cluster, anna, ben } = await start()
     await anna.runOnce('job', 'week', nothing)
@@ -176,5 +320,9 @@ describe('a marker', () => {
     let slot = 0
     await expect.poll(() => client.runOnce('job', slot++, nothing).then(() => slotsOf(client))).not.toContain('old')
     expect(await slotsOf(client)).toEqual(expect.arrayContaining(['ahead', 'behind']))
+    await client.runOnce('job', 'behind', nothing)
+    expect((await client.get('cron/job/behind')).text()).toMatch(
+      /^\{"runOnce":true,"rememberMs":86400000,"atMs":\d{13}\}$/,
+    )
   })
 })

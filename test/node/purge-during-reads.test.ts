@@ -40,6 +40,7 @@ async function fill(count) {
   }
 }
 
+const replace = () => cluster.mustPut('n1', KEY, 'safe')
 const compact = (revision) => cluster.must('n1', { op: 'compact', revision: revision + 1, keepsVersions: true })
 
 /** `read` gets the revision of the secret. With `isCurrent`, the secret is replaced only just before the purge. */
@@ -88,7 +89,7 @@ async function restart() {
 function pauseAfter(step) {
   const resumed = deferred()
   const pause = { steps: 0, resume: resumed.resolve }
-  const intercept = (target, names) => {
+  const intercept = (target: Record<string, (...query) => Promise<unknown>>, names) => {
     for (const name of names) {
       const read = target[name].bind(target)
       vi.spyOn(target, name).mockImplementation(async (...query) => {
@@ -114,7 +115,6 @@ function hasSecret(result) {
 
 it.each(Object.entries(READS))('%s omits a value that is purged meanwhile', async (_, kind) => {
   const { read, prepare, otherKeys = 0, isCurrent = false } = kind
-  const replace = () => cluster.mustPut('n1', KEY, 'safe')
   await fill(otherKeys)
   for (let step = 1; ; step++) {
     const { revision } = await cluster.mustPut('n1', KEY, 'secret')

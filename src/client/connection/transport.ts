@@ -169,6 +169,8 @@ export interface ClientClock {
   now(): number
   /** Calls `callback` once, after the delay. */
   after(delayMs: number, callback: () => void, routine?: RoutineTimer): { cancel(): void }
+  /** The simulated Unix time in milliseconds, as the nodes see it. Only a simulated clock needs it. */
+  wallMs?(): number
   /** True for a simulated clock that jumps over idle time. A {@link RoutineTimer} then counts as having run on time. */
   readonly skipsIdleTime?: boolean
   /** Like `after`, but does not keep the process alive. Defaults to `after`. */

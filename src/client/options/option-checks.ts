@@ -199,8 +199,9 @@ function expectationOf(name: string, value: unknown): string | undefined {
   switch (name) {
     case 'timeoutMs':
       return durationExpectation(value, 1, WIRE_LIMITS.timeoutMsMax)
-    case 'ttlMs':
     case 'rememberMs':
+      return value === Infinity ? undefined : expectationOf('ttlMs', value)?.concat(', or Infinity')
+    case 'ttlMs':
       if (typeof value === 'number' && value > WIRE_LIMITS.ttlMsMax)
         return `at most ${WIRE_LIMITS.ttlMsMax} (milliseconds)`
       return isIntegerInRange(value, 1, WIRE_LIMITS.ttlMsMax) ? undefined : 'a positive integer (milliseconds)'

@@ -1,0 +1,111 @@
+// The records of the jobs that `runOnce` has completed. For the job `report`, the store holds:
+//
+//   cron/report/2026-12-22   a marker for each completed run
+//   cron/report/             where the search for old markers continues, if they fill more than one page
+//
+// Markers have no TTL, because each would take a lease. Instead, every run removes the old ones from one page of keys.
+import { isObject } from '../../lib/objects.ts'
+import type { ClientCore } from '../core.ts'
+import { pause } from '../connection/pause.ts'
+import { isOutage } from '../connection/supervisor.ts'
+import { backoffMs } from '../connection/timing.ts'
+import { SYSTEM_CLOCK } from '../connection/transport.ts'
+import type { Entry } from '../entries/entry.ts'
+import { pageRequest } from '../keys/listing.ts'
+import { put } from '../keys/writes.ts'
+import type { CallOptions } from '../options/options.ts'
+import { op, when } from '../transactions/txn-steps.ts'
+import { Txn } from '../transactions/txn.ts'
+import type { Lock } from './lock.ts'
+
+interface Marker {
+  readonly rememberMs: number
+  /** When it was written, according to its client. */
+  readonly atMs: number | undefined
+}
+
+/** The removal of a page must fit in one transaction. */
+const PAGE_SIZE = 100
+const JSON_TYPE = { contentType: 'application/json' }
+
+/** Clients of 0.9.0 recognize only exactly this text. */
+const markerText = ({ rememberMs, atMs }: Marker): string => JSON.stringify({ runOnce: true, rememberMs, atMs })
+
+const isDuration = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
+
+/** Returns undefined for a key of the application, which counts as a completed run but is never changed. */
+function parseMarker({ value, lease }: Entry): Marker | undefined {
+  const text = Buffer.from(value).toString()
+  let json: unknown
+  try {
+    json = JSON.parse(text)
+  } catch {
+    return undefined
+  }
+  if (!isObject(json) || lease !== undefined) return undefined
+  const { rememberMs, atMs } = json
+  if (!isDuration(rememberMs) || (atMs !== undefined && !isDuration(atMs))) return undefined
+  return markerText({ rememberMs, atMs }) === text ? { rememberMs, atMs } : undefined
+}
+
+/** Undefined in simulated time, which the system clock does not follow. */
+const localTimeMs = (core: ClientCore): number | undefined =>
+  core.context.clock === SYSTEM_CLOCK ? Date.now() : undefined
+
+/** Retries for as long as the lock is held, so that a short outage does not repeat the job. */
+export async function writeMarker(
+  core: ClientCore,
+  key: string,
+  rememberMs: number,
+  fence: Lock,
+  call: CallOptions,
+): Promise<void> {
+  const text = markerText({ rememberMs: Math.min(rememberMs, Number.MAX_SAFE_INTEGER), atMs: localTimeMs(core) })
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return void (await put(core, key, text, { ...call, ...JSON_TYPE, fence }))
+    } catch (error) {
+      if (!isOutage(error) || fence.signal.aborted) throw error
+    }
+    await pause(core.context, backoffMs(attempt, 0, core.context.prng), fence.signal)
+  }
+}
+
+/** Restarts a marker's time if half of it has passed. Rejects if the marker has changed since it was read. */
+export async function renewMarker(core: ClientCore, entry: Entry, call: CallOptions): Promise<void> {
+  const marker = parseMarker(entry)
+  const atMs = localTimeMs(core)
+  const nowMs = atMs ?? core.context.clock.wallMs?.()
+  const writtenMs = (atMs === undefined ? undefined : marker?.atMs) ?? entry.modifiedAt?.getTime()
+  if (marker === undefined || nowMs === undefined || writtenMs === undefined) return
+  if (nowMs - writtenMs < marker.rememberMs / 2) return
+  await put(core, entry.key, markerText({ ...marker, atMs }), { ...call, ...JSON_TYPE, ifRevision: entry.revision })
+}
+
+export async function removeOldMarkers(
+  core: ClientCore,
+  prefix: string,
+  newest: string,
+  call: CallOptions,
+): Promise<void> {
+  const [marker, position] = await Promise.all([core.get(newest, call), core.get(prefix, call)])
+  // The position is the slot of the last key that was examined. The range starts right after that key.
+  const start = Buffer.from(prefix)
+  const from = Buffer.concat([start, position?.value ?? Buffer.of(), Buffer.of(0)])
+  const range = { from, to: prefix.replace(/\/$/, '0'), limit: PAGE_SIZE }
+  const { entries, cursor } = await core.run(pageRequest(core, range), call)
+  const old = entries.filter((entry) => isOld(entry, marker?.modifiedAt, localTimeMs(core)))
+  const last = cursor === undefined ? undefined : entries.at(-1)
+  if (old.length === 0 && last === undefined && position === undefined) return
+  const move = last === undefined ? op.delete(prefix) : op.put(prefix, Buffer.from(last.key).subarray(start.length))
+  const unchanged = old.map((entry) => when(entry.key).isUnchanged(entry))
+  await new Txn(core, unchanged, [move, ...old.map(({ key }) => op.delete(key))], []).commit(call)
+}
+
+/** The clocks of the leader and of the clients must agree, so that a single wrong clock removes nothing early. */
+function isOld(entry: Entry, leaderTime: Date | undefined, localMs: number | undefined): boolean {
+  const marker = parseMarker(entry)
+  if (marker === undefined || entry.modifiedAt === undefined || leaderTime === undefined) return false
+  const localAgeMs = marker.atMs === undefined || localMs === undefined ? Infinity : localMs - marker.atMs
+  return Math.min(leaderTime.getTime() - entry.modifiedAt.getTime(), localAgeMs) > marker.rememberMs
+}

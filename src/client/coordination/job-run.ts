@@ -1,0 +1,173 @@
+// Completes a job for one slot, under the lock `cron/JOB`, unless the slot has a marker.
+import { deferred } from '../../lib/deferred.ts'
+import type { ClientCore } from '../core.ts'
+import { pause } from '../connection/pause.ts'
+import { hasCode, isOutage, type Supervisor } from '../connection/supervisor.ts'
+import { backoffMs } from '../connection/timing.ts'
+import type { Entry } from '../entries/entry.ts'
+import { ClientError, type ClientErrorCode } from '../errors/client-error.ts'
+import type { CallOptions } from '../options/options.ts'
+import { removeOldMarkers, renewMarker, writeMarker } from './job-markers.ts'
+import { lockInfoRequest, RELEASED, type Lock } from './lock.ts'
+import type { LockOptions } from './lock-queue.ts'
+
+/** What the runs of one client share. */
+export interface JobHost {
+  readonly core: ClientCore
+  readonly withLock: <T>(name: string, body: (lock: Lock) => Promise<T>, options: LockOptions) => Promise<T>
+  /** For each job, resolves when the client's last run has stopped waiting for the lock. */
+  readonly queues: Map<string, Promise<unknown>>
+}
+
+export interface JobCall {
+  readonly job: string
+  readonly slot: string | number
+  readonly body: (lock: Lock) => unknown
+  readonly rememberMs: number | undefined
+  readonly lockOptions: LockOptions
+  /** Ends when the call must stop waiting. That does not interrupt a running job. */
+  readonly supervisor: Supervisor
+}
+
+type Attempt =
+  | { readonly outcome: 'completed' }
+  | { readonly outcome: 'skipped'; readonly marker: Entry }
+  | { readonly outcome: 'not-started' | 'failed' | 'lost-lock'; readonly error: unknown }
+
+const REMEMBER_MS_DEFAULT = 7 * 86_400_000
+const LOST_LOCKS_MAX = 3
+
+export class JobRun {
+  /** Whether a call that waits for this run wants an existing marker to be renewed. */
+  renewsMarker: boolean
+  readonly #host: JobHost
+  readonly #call: JobCall
+  readonly #request: CallOptions
+  readonly #key: string
+  readonly #subject: string
+  #runs = 0
+  #lastError: unknown
+
+  constructor(host: JobHost, call: JobCall) {
+    this.renewsMarker = call.rememberMs === undefined
+    this.#host = host
+    this.#call = call
+    this.#request = { timeoutMs: call.lockOptions.timeoutMs }
+    this.#key = `cron/${call.job}/${call.slot}`
+    this.#subject = `the job ${JSON.stringify(call.job)} for the slot ${JSON.stringify(call.slot)}`
+  }
+
+  /** Resolves with false if the slot has a marker. */
+  async run(): Promise<boolean> {
+    const { context } = this.#host.core
+    for (let attempts = 0, lostLocks = 0; ; attempts++) {
+      const attempt = await this.#attempt().catch((error: unknown): Attempt => ({ outcome: 'not-started', error }))
+      switch (attempt.outcome) {
+        case 'completed':
+          return true
+        case 'skipped':
+          if (this.renewsMarker) await this.#renew(attempt.marker)
+          return false
+        case 'lost-lock':
+          if (++lostLocks === LOST_LOCKS_MAX) throw this.#lostTooOften(attempt.error)
+          break
+        case 'failed':
+          if (!isRetryable(attempt.error)) throw attempt.error
+          break
+        case 'not-started':
+          if (!isRetryable(attempt.error)) throw this.#interrupted(attempt.error)
+      }
+      this.#lastError = attempt.error
+      if (attempts > 0) await pause(context, backoffMs(attempts, 0, context.prng), this.#call.supervisor.signal)
+    }
+  }
+
+  async #attempt(): Promise<Attempt> {
+    const { core, withLock, queues } = this.#host
+    const { job, lockOptions, supervisor } = this.#call
+    const marker = await core
+      .get(this.#key, { ...this.#request, signal: supervisor.signal })
+      .catch((error: unknown) => {
+        // During an outage, the request for the lock waits and reports the delay.
+        if (!isOutage(error) && !supervisor.hasEnded) throw error
+      })
+    if (marker !== undefined) return { outcome: 'skipped', marker }
+
+    // Only one slot of a job waits in the store, because each waiter takes a lease and a connection.
+    const [earlier, waited] = [queues.get(job), deferred<void>()]
+    const last: Promise<unknown> = Promise.all([earlier, waited.promise]).then(
+      () => queues.get(job) === last && queues.delete(job),
+    )
+    queues.set(job, last)
+    try {
+      await Promise.race([earlier, supervisor.whenEnded()])
+      if (supervisor.hasEnded) throw supervisor.cancellation()
+      const locked = (lock: Lock): Promise<Attempt> => {
+        waited.resolve()
+        return this.#underLock(lock)
+      }
+      return await withLock(`cron/${job}`, locked, lockOptions)
+    } finally {
+      waited.resolve()
+    }
+  }
+
+  async #underLock(lock: Lock): Promise<Attempt> {
+    const { core } = this.#host
+    const { job, body, rememberMs = REMEMBER_MS_DEFAULT, supervisor } = this.#call
+    const marker = await core.get(this.#key, this.#request)
+    if (marker !== undefined) return { outcome: 'skipped', marker }
+    if (++this.#runs === 2) supervisor.report(`${this.#subject} is run again`, this.#lastError)
+    try {
+      await body(lock)
+      if (RELEASED.has(lock)) throw unrecorded('BAD_PARAMETER', `${this.#subject} must not release its lock`)
+      await writeMarker(core, this.#key, rememberMs, lock, this.#request)
+    } catch (error) {
+      const isLost =
+        !RELEASED.has(lock) && (lock.signal.aborted || (await isTakenAway(core, lock, error, this.#request)))
+      return { outcome: isLost ? 'lost-lock' : 'failed', error }
+    }
+    await removeOldMarkers(core, `cron/${job}/`, this.#key, this.#request).catch((error: unknown) =>
+      this.#reportUpkeep('its old markers remain', error),
+    )
+    return { outcome: 'completed' }
+  }
+
+  #renew(marker: Entry): Promise<void> {
+    const request = { ...this.#request, signal: this.#call.supervisor.signal }
+    return renewMarker(this.#host.core, marker, request).catch((error: unknown) =>
+      this.#reportUpkeep('its marker was not renewed', error),
+    )
+  }
+
+  /** A later call tries again, so only a lasting failure is reported. */
+  #reportUpkeep(problem: string, error: unknown): void {
+    const isPassing = (['CLOSED', 'ABORTED', 'PRECONDITION_FAILED'] as const).some((code) => hasCode(error, code))
+    if (!isPassing && !isOutage(error)) this.#call.supervisor.report(`${this.#subject} is done, but ${problem}`, error)
+  }
+
+  #interrupted(error: unknown): unknown {
+    if (this.#runs === 0 || !(error instanceof ClientError)) return error
+    return unrecorded(error.code, `${this.#subject} was interrupted: ${error.message}`, this.#lastError)
+  }
+
+  #lostTooOften(cause: unknown): ClientError {
+    const remedy = 'pass a ttlMs that is longer than the job blocks the event loop'
+    return unrecorded('LEASE_NOT_FOUND', `${this.#subject} lost its lock ${LOST_LOCKS_MAX} times (${remedy})`, cause)
+  }
+}
+
+const isRetryable = (error: unknown): boolean => error instanceof ClientError && error.retryable
+
+const unrecorded = (code: ClientErrorCode, problem: string, cause?: unknown): ClientError =>
+  new ClientError(code, `${problem}; it has run, but may not be recorded as done`, {
+    outcome: 'unknown',
+    retryable: false,
+    cause,
+  })
+
+/** A forced release rejects fenced writes before it aborts the signal. The fence may also be that of another lock. */
+async function isTakenAway(core: ClientCore, lock: Lock, error: unknown, call: CallOptions): Promise<boolean> {
+  if (!hasCode(error, 'PRECONDITION_FAILED') || error.details['reason'] !== 'fenced') return false
+  return (await core.run(lockInfoRequest(lock.name), call)).holder?.token !== lock.token
+}
