@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { array, assert, asyncProperty, constantFrom, tuple } from 'fast-check'
+import { array, assert, asyncProperty, constantFrom, dictionary, integer, jsonValue, oneof, tuple } from 'fast-check'
 import pino from 'pino'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest'
 import { Client, ClientError } from '../../src/client/index.ts'
@@ -156,6 +156,9 @@ test.each([
   ['an export without its trailer', () => pruned(EXPORTED), 1, 'entries are missing; nothing was written\n'],
   ['a truncated array', () => pruned(`[${EXPORTED},`), 1, 'entries are missing'],
   ['two objects', () => pruned(`${VALID}\n{"p/b":1}`), 2, 'invalid JSON'],
+  ['nested JSON', () => pruned('{"p":{"a":1}}'), 2, '--nested'],
+  ['colliding names', () => imported('{"p/a":1,"p":{"a":2}}', '--nested'), 2, 'both become the key "p/a"'],
+  ['a nested array', () => imported('[{}]', '--nested'), 2, 'needs a JSON object'],
   ['a key outside the prefix', () => pruned('{"p/a":1,"p":1}'), 2, 'p is outside --prune p/'],
   ['a filtered key', () => pruned('{"p/a":1,"p/b":1}', '--prefix', 'p/a'), 2, 'p/b would be skipped'],
   ['a long key', () => pruned(`{"p/a":1,"p/${'k'.repeat(5_000)}":1}`), 2, 'the limit is 4096'],
@@ -180,7 +183,7 @@ test('keeps and reports keys that others write during the import', async () => {
   expect(exitCode).toBe(1)
   expect(JSON.parse(stdout)).toMatchObject({
     deletedKeys: [{ key: 'p/old' }],
-    keptKeys: ['p/created', 'p/early', 'p/late'].map((key) => ({ key, reason: 'changed' })),
+    keptKeys: ['p/early', 'p/late', 'p/created'].map((key) => ({ key, reason: 'changed' })),
   })
   expect(await content()).toEqual({ 'p/a': '1', 'p/created': '2', 'p/early': '2', 'p/late': '2' })
 })
@@ -196,29 +199,171 @@ test('deletes nothing if a write fails, and says how to undo the other writes', 
   expect(await content()).toHaveProperty('p/old')
 })
 
-test.each([VALID, '{"p/a":1,"p/c":1}'])('deletes nothing if the file changes to %s after its check', async (text) => {
-  await fill({ 'p/old': '1' })
-  before(Client.prototype, 'page', 1, () => writeFileSync(file, text))
-  expect(await pruned('{"p/a":1,"p/b":1}')).toMatchObject({
-    exitCode: 2,
-    stderr: expect.stringContaining('changed during the import'),
-  })
-  expect(await content()).toHaveProperty('p/old')
-})
+test.each([VALID, '{"p/a":1,"p/c":1}', '{"p/a":1,"p/b":2}'])(
+  'deletes nothing if the file changes to %s after its check',
+  async (text) => {
+    await fill({ 'p/old': '1' })
+    before(Client.prototype, 'page', 1, () => writeFileSync(file, text))
+    expect(await pruned('{"p/a":1,"p/b":1}')).toMatchObject({
+      exitCode: 2,
+      stderr: expect.stringContaining('changed during the import'),
+    })
+    expect(await content()).toHaveProperty('p/old')
+  },
+)
 
 test('after SIGTERM, lists what it has changed and how to undo that', async () => {
   const { revision } = await client.put('p/old', '1')
   writeFileSync(file, VALID)
   let interrupt
   const list = Reflect.get(Client.prototype, 'list')
-  vi.spyOn(Client.prototype, 'list').mockImplementationOnce(function (...args) {
-    interrupt('SIGTERM')
-    return list.apply(this, args)
-  })
+  vi.spyOn(Client.prototype, 'list')
+    .mockImplementationOnce(list)
+    .mockImplementationOnce(function (...args) {
+      interrupt('SIGTERM')
+      return list.apply(this, args)
+    })
   const args = ['import', file, '--prune', 'p/', '--endpoints', endpoint]
   const { stdout, stderr, exitCode } = await run(args, { onReady: (send) => (interrupt = send) })
-  expect([exitCode, stdout.toString()]).toEqual([143, 'write: p/a\n'])
+  expect([exitCode, stdout.toString()]).toEqual([143, 'write: p/a\ndelete: p/old\n'])
   expect(stderr).toContain(`quorate revert --prefix p/ --to r${revision} `)
+})
+
+const numbered = (count, value, name = 'k') =>
+  Object.fromEntries(Array.from({ length: count }, (_, nth) => [`p/${name}${nth}`, value]))
+
+test.each([
+  ['128 changes', numbered(127, '1'), true],
+  ['129 changes', numbered(128, '1'), false],
+  ['128 long names', numbered(127, 'v'.repeat(12_000), 'k'.repeat(4_000)), true],
+  ['3.1 MB', numbered(2, 'v'.repeat(1_568_000)), true],
+  ['3.3 MB', numbered(3, 'v'.repeat(1_100_000)), false],
+])('applies %s in one revision, or says that it cannot', async (_, changed, isAtomic) => {
+  const same = numbered(1_100, '1', 'same')
+  await fill(same)
+  const { revision } = await client.put('p/old', '1')
+  for (const flags of [['--dry-run'], ['-m', 'n'.repeat(200)]]) {
+    const { exitCode, stdout, stderr } = await pruned(JSON.stringify({ ...same, ...changed }), ...flags)
+    expect([exitCode, stdout.includes('1100 unchanged'), stderr.includes('not atomic')]).toEqual([0, true, !isAtomic])
+  }
+  expect(await content()).toEqual({ ...same, ...changed })
+  expect(client.lastRevision === revision + 1).toBe(isAtomic)
+})
+
+test('of two overlapping runs, one fails unless the prefix equals one of their files', async () => {
+  const files = tuple(entriesOf(1, 'p/a', 'p/b', 'p/c'), constantFrom(0, 0, 130), constantFrom('1', '2')).map(
+    ([entries, count, value]) => Object.assign(numbered(count, value), Object.fromEntries(entries)),
+  )
+  const outcomes = new Set()
+  const property = asyncProperty(files, files, files, integer({ min: 1, max: 2 }), async (base, first, second, nth) => {
+    await pruned(JSON.stringify(base))
+    writeFileSync(`${file}2`, JSON.stringify(second))
+    let other = 0
+    before(
+      Txn.prototype,
+      'commit',
+      nth,
+      async () => (other = (await quorate('import', `${file}2`, '--prune', 'p/')).exitCode),
+    )
+    const { exitCode } = await pruned(JSON.stringify(first))
+    vi.restoreAllMocks()
+    outcomes.add(exitCode)
+    if (exitCode === 0 && other === 0) expect([first, second]).toContainEqual(await content())
+  })
+  await assert(property, { numRuns: 25 })
+  expect(outcomes).toEqual(new Set([0, 1]))
+})
+
+test.each([
+  ['a changed key', () => client.put('p/a', '3'), 1, 'nothing was written', '3'],
+  ['a changed key, to the same value', () => client.put('p/a', '2'), 0, '1 key written, 3 unchanged', '2'],
+  ['an unchanged key', () => client.delete('p/same'), 1, 'differs: p/same', '2'],
+  ['keys with a TTL', () => client.deleteRange({ prefix: 'p/ttl' }), 0, '2 keys written', '2'],
+  ['a new key with a TTL', () => client.put('p/new', '', { ttlMs: 600_000 }), 0, 'keep: p/new', '2'],
+])('if another client writes %s just before the commit', async (_, act, code, message, value) => {
+  await fill({ 'p/a': '1', 'p/same': '2' })
+  await client.put('p/ttl-changed', '1', { ttlMs: 600_000 })
+  await client.put('p/ttl-same', '2', { ttlMs: 600_000 })
+  before(Txn.prototype, 'commit', 1, act)
+  const keys = ['p/a', 'p/same', 'p/ttl-changed', 'p/ttl-same']
+  const entries = keys.map((key) => ({ key, value: '2', ttlMs: key.includes('ttl') ? 600_000 : undefined }))
+  const { exitCode, stdout, stderr } = await pruned(JSON.stringify(entries))
+  expect([exitCode, stdout + stderr, (await content())['p/a']]).toEqual([code, expect.stringContaining(message), value])
+})
+
+test.each([
+  [0, ['--prune', 'p/']],
+  [130, ['--prune', 'p/']],
+  [0, []],
+])('--diff predicts the output of quorate diff, with %i more keys and %j', async (count, flags) => {
+  await fill({ 'p/json': '{"on":false,"n":1}', 'p/binary': Buffer.of(255), 'p/same': '1' })
+  const { revision } = await client.put('p/old', 'secret')
+  const text = JSON.stringify({
+    'p/new': 'a\n\x1b',
+    'p/json': '{"on":true,"n":1}',
+    'p/binary': '',
+    'p/same': 1,
+    ...numbered(count, '1'),
+  })
+  const preview = await imported(text, ...flags, '--diff', '--dry-run')
+  const { diff } = JSON.parse((await imported(text, ...flags, '--diff', '--json')).stdout)
+  const actual = (await quorate('diff', 'p/', '--since', `r${revision}`)).stdout
+  expect(preview.stdout.split(/^(?:write:|\d)/m)[0]).toBe(actual.replaceAll(/^(\+\+\+ \S+ {2})r\d.*/gm, '$1imported'))
+  expect(diff[1]).toMatchObject({
+    key: 'p/json',
+    before: { value: '{"on":false,"n":1}' },
+    after: { value: '{"on":true,"n":1}' },
+  })
+})
+
+const ANYTHING = { '~standard': { validate: (value) => ({ value }) } }
+const definitionsOf = (json) =>
+  json?.constructor === Object && Object.keys(json).length > 0
+    ? Object.fromEntries(Object.entries(json).map(([name, member]) => [name, definitionsOf(member)]))
+    : ANYTHING
+const objectsOf = (values) => dictionary(constantFrom('key', 'value', 'header', 'é "', ':'), values, { minKeys: 1 })
+
+test('settings read back any object that --nested has imported', async () => {
+  const strings = constantFrom(
+    '',
+    '1.10',
+    'true',
+    'null',
+    '"a"',
+    ' 1',
+    '[1]',
+    'a\n',
+    'a\r\n',
+    '\ufeffa',
+    ']',
+    '{',
+    'yes',
+  )
+  const leaves = oneof(strings, jsonValue({ maxDepth: 0 }), array(jsonValue({ maxDepth: 2 })), constantFrom({}, false))
+  const property = asyncProperty(
+    objectsOf(oneof(leaves, objectsOf(oneof(leaves, objectsOf(strings))))),
+    async (json) => {
+      const text = JSON.stringify(json, undefined, 2)
+      expect((await pruned(text, '--nested', '--from-prefix', '', '--to-prefix', 'p/')).exitCode).toBe(0)
+      await using settings = await client.settings('p/', definitionsOf(JSON.parse(text)))
+      expect(settings.values).toEqual(JSON.parse(text))
+    },
+  )
+  await assert(property, { numRuns: 25 })
+})
+
+test('--nested keeps the digits of numbers, and stores ordinary strings without quotes', async () => {
+  await imported('{"p":{"id":12345678901234567890,"list":[ 1.10,\r\n{"a": 1e3} ],"host":"a b"}}', '--nested')
+  expect(await content()).toEqual({ 'p/id': '12345678901234567890', 'p/list': '[1.10,{"a":1e3}]', 'p/host': 'a b' })
+})
+
+test.each([
+  [{ 'p/mail': '{"on":true}', 'p/mail/tls/on': false }, true],
+  [{ 'p/mail/on': false, 'p/mail': '{\n  "on": true}' }, true],
+  [{ 'p/mail': 'text', 'p/mail/on': false, 'p/mai': '{"on":true}' }, false],
+])('warns if %j sets an object and a key below it, even if neither changes', async (keys, warns) => {
+  for (const command of [imported, pruned])
+    expect((await command(JSON.stringify(keys))).stderr.includes('sets both the JSON object')).toBe(warns)
 })
 
 test('needs permissions only for the prefix', async () => {

@@ -239,7 +239,7 @@ describe('malformed input', () => {
     ['---\nport: 80\n', /this looks like YAML, but import reads only JSON/],
     ['# app\r\nweb:\r\n  port: 80\r\n', /this looks like YAML/],
     ['[web]\nport = 80\n', /this looks like an INI or TOML file/],
-    [gzipSync(good), /the input is compressed; use gunzip -c/],
+    [gzipSync(good), /the input is compressed; decompress it first/],
     ['[\n\t{"key": "a", "value": "MQ=="}\n\t{}]', /line 3, column 2: invalid JSON/],
     ['[{"key": "a", "flags": 0, "value": "1"}]', /the "value" of entry 1 is not base64/],
     ['[{"flags": 0, "value": "MQ=="}]', /entry 1 has no "key"/],

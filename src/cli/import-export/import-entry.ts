@@ -12,6 +12,11 @@ export interface ImportedEntry {
   readonly damage?: string | undefined
 }
 
+/** What cannot be detected from the content. */
+export interface InputFormat {
+  readonly nested?: true
+}
+
 /** Parses chunks of input into entries. */
 export interface EntryReader {
   /** Returns the entries that this chunk completes. Throws an {@link InputError} for invalid input. */

@@ -36,13 +36,15 @@ is written; standard input is validated as it arrives. Unchanged keys are skippe
 import by running the command again.
 
 With --prune, FILE must be a regular file, and all of its keys must be under PREFIX, which ends with / and refers to
-the names after --to-prefix. Once all writes have succeeded, the other keys under PREFIX are deleted, except those that
-have a lease or that another client wrote during the import. Every key that is written, deleted or kept is listed.
+the names after --to-prefix. The other keys under PREFIX are deleted, except those that have a lease or that another
+client wrote during the import. Up to 128 changes, of about 3 MB in all, are applied in one revision. Every key that is
+written, deleted or kept is listed.
 
 Examples:
   quorate import all.jsonl
   quorate import all.jsonl --from-prefix config/ --to-prefix copy/
   quorate import shop.json --prune shop/ --dry-run    preview making shop/ equal to the file
+  quorate import config.json --nested --from-prefix '' --to-prefix shop/
   etcdctl get --prefix '' -w json | quorate import -
   quorate import --from-etcd http://10.1.0.1:2379 --prefix shop/    follow a running etcd
 
@@ -51,7 +53,7 @@ With --from-etcd, applications can keep using etcd during the import. To cut ove
 
 Exit codes: 0 success, 1 keys could not be imported or the file is incomplete, 2 invalid usage or a malformed file,
 5 cluster unavailable, 6 not finished (run the command again). Skipping keys for --if-absent or a prefix is a success.
-With --prune: 1 also if a key was kept because another client wrote it. With --from-etcd: 1 also if the final check
+With --prune: 1 also if another client changed the prefix meanwhile. With --from-etcd: 1 also if the final check
 fails, 130 or 143 if interrupted.`
 
 export function registerImport(program: Command, io: DataIo): void {
@@ -75,6 +77,8 @@ export function registerImport(program: Command, io: DataIo): void {
       ]),
     )
     .option('--dry-run', 'report what would change, without changing it')
+    .addOption(new Option('--diff', 'show the old and new values, which may be secrets').conflicts('fromEtcd'))
+    .addOption(new Option('--nested', 'FILE is nested JSON, whose objects become prefixes').conflicts('fromEtcd'))
     .addOption(noteOption())
   withEtcdOptions(command)
   withCommonOptions(command, 'how long to wait for unavailable nodes', TRANSFER_TIMEOUT_MS)

@@ -1,10 +1,11 @@
 // Detects the text encoding and the format of an import from its content.
 import { encodingOf } from '../../lib/file-text.ts'
 import { ArrayReader, EtcdReader } from './import-documents.ts'
-import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
-import { FlatReader } from './import-flat.ts'
+import { InputError, type EntryReader, type ImportedEntry, type InputEnd, type InputFormat } from './import-entry.ts'
 import { membersOf } from './import-json.ts'
 import { ENTRY_MEMBERS, JsonLinesReader } from './import-lines.ts'
+import { flatten } from './import-nested.ts'
+import { flatMembers, ObjectReader } from './import-object.ts'
 import { firstStatement, otherFormatOf, SUPPORTED_FORMATS } from './import-other-formats.ts'
 
 /** The number of bytes inspected to detect the format. It allows for whitespace added by an editor. */
@@ -12,10 +13,15 @@ const SNIFF_BYTES_MAX = 4_096
 const GZIP = Buffer.of(0x1f, 0x8b)
 
 export class InputReader implements EntryReader {
+  readonly #format: InputFormat
   #head = Buffer.alloc(0)
   #reader: EntryReader | undefined
   /** The decoder is set only for UTF-16 input, which Windows PowerShell produces when redirecting output. */
   #decoder: InstanceType<typeof TextDecoder> | undefined
+
+  constructor(format: InputFormat = {}) {
+    this.#format = format
+  }
 
   push(chunk: Buffer): readonly ImportedEntry[] {
     if (this.#reader !== undefined) return this.#reader.push(this.#utf8(chunk))
@@ -35,13 +41,13 @@ export class InputReader implements EntryReader {
   #detectFormat(mustDecide: boolean): readonly ImportedEntry[] {
     const bytes = this.#head
     if (bytes.subarray(0, 2).equals(GZIP))
-      throw new InputError('the input is compressed; use gunzip -c FILE | quorate import -')
+      throw new InputError('the input is compressed; decompress it first, for example with gunzip')
     if (bytes.length < 4 && !mustDecide) return []
     const encoding = encodingOf(bytes)
     if (encoding !== 'utf-8') this.#decoder = new TextDecoder(encoding, { fatal: true })
     const text = this.#utf8(bytes)
     const body = text.subarray(0, 3).equals(BYTE_ORDER_MARK) ? text.subarray(3) : text
-    const reader = readerOf(body.toString('utf8', 0, SNIFF_BYTES_MAX), mustDecide)
+    const reader = readerOf(body.toString('utf8', 0, SNIFF_BYTES_MAX), mustDecide, this.#format)
     if (reader === undefined && !mustDecide) {
       this.#decoder = undefined
       return []
@@ -71,7 +77,7 @@ const ETCD_MARK = /^(?:"header"\{|"kvs"\[)$/
  * Chooses the reader, or returns undefined if more input is needed. If `mustDecide` is set, the choice is based on
  * `head` alone.
  */
-function readerOf(head: string, mustDecide: boolean): EntryReader | undefined {
+function readerOf(head: string, mustDecide: boolean, { nested }: InputFormat): EntryReader | undefined {
   const first = head.trimStart()[0]
   if (first === undefined) return undefined
   // An array of entries continues with an object or ends, unlike the heading of a section.
@@ -81,6 +87,8 @@ function readerOf(head: string, mustDecide: boolean): EntryReader | undefined {
     const format = otherFormatOf(statement ?? '')
     if (format !== undefined) throw new InputError(`this looks like ${format}, but ${SUPPORTED_FORMATS}`)
   }
+  if (nested && first !== '{') throw new InputError('--nested needs a JSON object')
+  if (nested) return new ObjectReader(flatten)
   if (first === '[') return new ArrayReader()
   if (first !== '{') return new JsonLinesReader()
   const members = membersOf(head)
@@ -90,7 +98,7 @@ function readerOf(head: string, mustDecide: boolean): EntryReader | undefined {
     if (next.done === true) {
       if (!next.value && !mustDecide) return undefined
       if (isTrailer(seen)) return new JsonLinesReader()
-      return next.value || hasOwnName ? new FlatReader() : new JsonLinesReader()
+      return next.value || hasOwnName ? new ObjectReader(flatMembers) : new JsonLinesReader()
     }
     const [name, token] = next.value
     if (ETCD_MARK.test(name + token)) return new EtcdReader()

@@ -119,7 +119,7 @@ function offsetOf({ message }: Error, token: number): number {
 }
 
 /** Matches a string (possibly truncated), a punctuation mark, or a literal. */
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]:,]|[^\s"{}[\]:,]+/g
+export const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]:,]|[^\s"{}[\]:,]+/g
 
 /**
  * Yields the members of the object at the start of `text`, as source text: the quoted name and the first token of the
@@ -128,7 +128,7 @@ const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]:,]|[^\s"{}[\]:,]+/g
 export function* membersOf(text: string): Generator<readonly [name: string, token: string], boolean> {
   let depth = 0
   let [name, previous] = ['', '']
-  for (const [token] of text.matchAll(TOKEN)) {
+  for (const [token] of text.matchAll(JSON_TOKEN)) {
     if (depth === 1 && token === ':') name = previous
     else if (depth === 1 && previous === ':') yield [name, token]
     if (token === '{' || token === '[') depth++

@@ -1,7 +1,7 @@
 // Recognizes configuration files that `import` does not read, so that its error can name their format.
 
 export const SUPPORTED_FORMATS =
-  'import reads only JSON: an export from Quorate, etcd or Consul, a flat object such as {"app/port": 8080}, or entries with "key" and "value"'
+  'import reads only JSON: an export from Quorate, etcd or Consul, a flat object such as {"app/port": 8080}, a nested one with --nested, or entries with "key" and "value"'
 
 /** Each pattern matches the first line that is neither empty nor a comment. None matches the start of valid input. */
 const FORMATS = [

@@ -1,173 +1,215 @@
-// `quorate import --prune`: makes a prefix equal to a file. The whole file is checked first, then its entries are
-// written, and only then are the keys that it lacks deleted.
-import { ClientError, op, when, type Client } from '../../client/index.ts'
+// `quorate import --prune`: makes a prefix equal to a file.
+//
+// 1. Check the whole file, and compare it with the prefix at one revision. This plan can shrink later, but never grows.
+// 2. Commit the changes in one transaction. If they do not fit, write in batches, and delete only afterwards.
+// 3. Compare again. Of two overlapping runs, the one that writes last sees the final state, so it notices a mixture.
+import { createHash } from 'node:crypto'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { COMMAND_BYTES_MAX } from '../../client/calls/batch-request.ts'
+import { op, when, type Client, type Entry } from '../../client/index.ts'
+import { OCTET_STREAM } from '../../client/entries/entry.ts'
 import { keyOfString, keyString } from '../../client/entries/keys.ts'
-import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
-import { shellQuote } from '../../platform/shell.ts'
+import type { KeyString } from '../../lib/bytes.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import type { CommonOptions } from '../shared/data-options.ts'
-import { displayBytes, keyJson } from '../shared/output.ts'
+import { CommandFailure, EXIT } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
-import { isMain } from '../shared/run-command.ts'
+import type { ImportDiff } from './import-diff.ts'
 import { InputError, type ImportedEntry } from './import-entry.ts'
 import type { ImportSource } from './import-source.ts'
-import { importItemOf, shownKey, type ImportSideEffects, type WriteRules } from './import-writer.ts'
+import { effectsOf, importItemOf, putStep, shownKey, type ImportItem, type WriteRules } from './import-writer.ts'
+import { PruneResult } from './prune-result.ts'
 
-/** Deletions per transaction. Each has one comparison, and even the longest names fit. */
-const BATCH_KEYS = 125
-
-const KEPT_BECAUSE = {
-  lease: 'it has a lease or a TTL',
-  changed: 'another client wrote it during the import',
-} as const
-
-interface SurplusKey {
-  readonly name: KeyString
-  readonly revision: number
+/** The last entry that the file has for a key. Values are not held, because the file may be larger than the memory. */
+interface WantedKey {
+  readonly position: number
+  readonly digest: string
+  readonly hasTtl: boolean
+  readonly bytes: number
 }
 
+/** A write, or a deletion if the file lacks the key. */
+interface PlannedChange {
+  readonly name: KeyString
+  /** Undefined if the key is absent. */
+  readonly stored?: Pick<Entry, 'revision' | 'lease' | 'contentType'>
+  /** The stored entry, with --diff only. */
+  readonly before?: Entry | undefined
+  /** Set in the second reading of the file, if the change is atomic. */
+  item?: ImportItem
+}
+
+/** The size of a change in a transaction apart from its key and its put, and room for the note. */
+const OVERHEAD_BYTES = { change: 32, transaction: 4_096 } as const
+
 export class ImportPruner {
-  /** These lists hold what was done, or what would be done in a dry run. */
-  readonly written = new Map<KeyString, ImportSideEffects>()
-  readonly deleted: KeyString[] = []
-  readonly kept = new Map<KeyString, keyof typeof KEPT_BECAUSE>()
+  readonly result: PruneResult
+  readonly #io: DataIo
   readonly #client: Client
   readonly #rules: WriteRules
   readonly #prefix: KeyString
-  /** The keys of the file, each with the position of its last entry. */
-  readonly #positions = new Map<KeyString, number>()
+  readonly #diff: ImportDiff | undefined
+  readonly #wanted = new Map<KeyString, WantedKey>()
+  readonly #plan = new Map<KeyString, PlannedChange>()
   #checkedCount = 0
   #selectedCount = 0
-  /** The store's revision before the first write. */
-  revision = 0
 
-  constructor(client: Client, rules: WriteRules, prefix: KeyString) {
+  constructor(io: DataIo, client: Client, rules: WriteRules, prefix: KeyString, diff: ImportDiff | undefined) {
+    this.result = new PruneResult(prefix)
+    this.#io = io
     this.#client = client
     this.#rules = rules
     this.#prefix = prefix
+    this.#diff = diff
   }
 
-  /** Reads the file once, and resolves with its number of keys. Throws unless it can replace the prefix exactly. */
+  /** Plans the changes, and resolves with the file's number of entries. Throws unless it can replace the prefix. */
   async prepare(source: ImportSource): Promise<number> {
-    await source.checkComplete((entry) => this.#positions.set(this.#nameOf(entry), this.#checkedCount++))
+    await source.checkComplete((entry) => {
+      const item = this.#itemOf(entry)
+      const hasTtl = item.ttlMs !== undefined
+      this.#wanted.set(item.name, {
+        position: this.#checkedCount++,
+        digest: digestOf(entry),
+        hasTtl,
+        bytes: item.bytes,
+      })
+    })
+    const { result } = this
     const { timeoutMs, signal } = this.#rules
     const prefix = keyOfString(this.#prefix)
-    this.revision = (await this.#client.page({ prefix, limit: 1, keysOnly: true, timeoutMs, signal })).revision
-    return this.#positions.size
+    result.revision = (await this.#client.page({ prefix, limit: 1, keysOnly: true, timeoutMs, signal })).revision
+    result.equal = this.#wanted.size
+    let bytes = OVERHEAD_BYTES.transaction
+    await this.#compare(result.revision, (name, entry) => {
+      const wanted = this.#wanted.get(name)
+      if (wanted === undefined && entry?.lease !== undefined) return this.#keep(name, entry)
+      if (wanted !== undefined) result.equal--
+      bytes += (wanted?.bytes ?? name.length) + 2 * name.length + OVERHEAD_BYTES.change
+      if (entry === undefined) return void this.#plan.set(name, { name })
+      const { revision, lease, contentType } = entry
+      this.#plan.set(name, { name, stored: { revision, lease, contentType }, before: this.#diff && entry })
+    })
+    result.isAtomic = this.#plan.size <= WIRE_LIMITS.txnOperationsMax && bytes <= COMMAND_BYTES_MAX
+    return this.#checkedCount
   }
 
-  /**
-   * Filters the second reading of the file. Only the last entry of each key is written, so that a second run writes
-   * nothing and a dry run predicts the real one.
-   */
+  /** Takes the second reading of the file. Returns the entries to write now, which are none if the change is atomic. */
   select(entries: readonly ImportedEntry[]): readonly ImportedEntry[] {
     return entries.filter((entry) => {
       const position = this.#selectedCount++
-      const last = this.#positions.get(this.#nameOf(entry)) ?? -1
-      if (last < position) throw changedFile()
-      return last === position
+      const item = this.#itemOf(entry)
+      const [wanted, change] = [this.#wanted.get(item.name), this.#plan.get(item.name)]
+      if (wanted === undefined || wanted.position < position) throw changedFile()
+      if (wanted.position > position || change === undefined) return false
+      if (wanted.digest !== digestOf(entry)) throw changedFile()
+      if (this.result.isAtomic) change.item = item
+      else this.#plan.delete(item.name)
+      return !this.result.isAtomic
     })
   }
 
-  /** Deletes the keys that the file lacks. Call it only after every write has succeeded. */
-  async prune(io: DataIo): Promise<void> {
-    if (this.#selectedCount !== this.#checkedCount) throw changedFile()
-    const surplus = await this.#findSurplus()
-    const progress = new ProgressLine(io.stderr, { verb: 'deleted', unit: 'keys', total: surplus.length })
+  /** Commits the rest of the plan. Call it only after the selected entries have been written. */
+  async apply(): Promise<void> {
+    const changes = [...this.#plan.values()]
+    const lacksEntry = changes.some(({ name, item }) => item === undefined && this.#wanted.has(name))
+    if (lacksEntry || this.#selectedCount !== this.#checkedCount) throw changedFile()
+    const progress = new ProgressLine(this.#io.stderr, { verb: 'deleted', unit: 'keys', total: changes.length })
     try {
-      for (let at = 0; at < surplus.length; at += BATCH_KEYS) {
-        await this.#delete(surplus.slice(at, at + BATCH_KEYS))
-        progress.update(this.deleted.length)
+      for (let at = 0; at < changes.length; at += WIRE_LIMITS.txnOperationsMax) {
+        await this.#commit(changes.slice(at, at + WIRE_LIMITS.txnOperationsMax))
+        if (!this.result.isAtomic) progress.update(this.result.deleted.length)
       }
     } finally {
       await progress.end()
     }
   }
 
-  #nameOf(entry: ImportedEntry): KeyString {
+  /** Records what other clients have changed meanwhile. A key of the file may have expired. */
+  async verify(): Promise<void> {
+    await this.#compare(undefined, (name, entry) => {
+      const wanted = this.#wanted.get(name)
+      if (wanted === undefined) this.#keep(name, entry)
+      else if (entry !== undefined || !wanted.hasTtl) this.result.differing.push(name)
+    })
+  }
+
+  /** Reads the prefix at one revision, and reports each key that differs from the file. */
+  async #compare(revision: number | undefined, differs: (name: KeyString, entry?: Entry) => void): Promise<void> {
+    const { timeoutMs, signal } = this.#rules
+    const missing = new Set(this.#wanted.keys())
+    const progress = new ProgressLine(this.#io.stderr, { verb: 'compared', unit: 'keys', total: missing.size })
+    try {
+      for await (const entry of this.#client.list({ prefix: keyOfString(this.#prefix), revision, timeoutMs, signal })) {
+        const name = keyString(entry.key)
+        if (missing.delete(name)) progress.update(this.#wanted.size - missing.size)
+        if (!this.#isWanted(name, entry)) differs(name, entry)
+      }
+    } finally {
+      await progress.end()
+    }
+    for (const name of missing) differs(name)
+  }
+
+  #isWanted(name: KeyString, entry: Entry): boolean {
+    const wanted = this.#wanted.get(name)
+    return wanted?.hasTtl === (entry.lease !== undefined) && wanted.digest === digestOf(entry)
+  }
+
+  async #commit(changes: readonly PlannedChange[]): Promise<void> {
+    const { isDryRun, note, timeoutMs, signal } = this.#rules
+    const isUnchanged = ({ name, stored }: PlannedChange) =>
+      when(keyOfString(name)).revision('=', stored?.revision ?? 0)
+    const txn = this.#client
+      .txn()
+      .if(...changes.filter(isConditional).map(isUnchanged))
+      .then(...changes.map(({ name, item }) => (item === undefined ? op.delete(keyOfString(name)) : putStep(item))))
+    if (!isDryRun && !(await txn.commit({ note, timeoutMs, signal })).succeeded) {
+      const remain = await Promise.all(changes.map((change) => this.#remains(change)))
+      return remain.includes(true) ? this.#commit(changes.filter((_, at) => remain[at])) : undefined
+    }
+    for (const { name, stored, before, item } of changes) {
+      if (item === undefined) this.result.deleted.push(name)
+      else this.result.written.set(name, effectsOf(item, stored))
+      this.#diff?.add(name, before, item?.entry)
+    }
+  }
+
+  /** Whether a change is still to be made after a conflict. Throws if it would overwrite another client's write. */
+  async #remains(change: PlannedChange): Promise<boolean> {
+    const { name, stored, item } = change
+    const { timeoutMs, signal } = this.#rules
+    const entry = await this.#client.get(keyOfString(name), { timeoutMs, signal })
+    if (!isConditional(change) || entry?.revision === stored?.revision) return true
+    if (item === undefined) this.#keep(name, entry)
+    else if (entry !== undefined && this.#isWanted(name, entry)) this.result.equal++
+    else throw conflict(name)
+    return false
+  }
+
+  #keep(name: KeyString, entry: Entry | undefined): void {
+    if (entry !== undefined) this.result.kept.set(name, entry.lease === undefined ? 'changed' : 'lease')
+  }
+
+  #itemOf(entry: ImportedEntry): ImportItem {
     const item = importItemOf(entry, this.#rules)
     if ('reason' in item)
       throw new InputError(`${shownKey(item.name)} would be skipped, which --prune does not allow: ${item.detail}`)
-    if (item.name.startsWith(this.#prefix)) return item.name
+    if (item.name.startsWith(this.#prefix)) return item
     throw new InputError(`${shownKey(item.name)} is outside --prune ${shownKey(this.#prefix)}`)
-  }
-
-  /** A key whose revision is at most `this.revision` still has the revision that it had before the import. */
-  async #findSurplus(): Promise<readonly SurplusKey[]> {
-    const { timeoutMs, signal } = this.#rules
-    const surplus: SurplusKey[] = []
-    const range = { prefix: keyOfString(this.#prefix), keysOnly: true, timeoutMs, signal }
-    for await (const { key, revision, lease } of this.#client.list(range)) {
-      const name = keyString(key)
-      if (this.#positions.has(name)) continue
-      if (lease !== undefined) this.kept.set(name, 'lease')
-      else if (revision > this.revision) this.kept.set(name, 'changed')
-      else surplus.push({ name, revision })
-    }
-    return surplus
-  }
-
-  /** Deletes the keys in one revision. If one of them has changed, the others are deleted individually. */
-  async #delete(keys: readonly SurplusKey[]): Promise<void> {
-    const { isDryRun, note, timeoutMs, signal } = this.#rules
-    const commit = () =>
-      this.#client
-        .txn()
-        .if(...keys.map(({ name, revision }) => when(keyOfString(name)).revision('=', revision)))
-        .then(...keys.map(({ name }) => op.delete(keyOfString(name))))
-        .commit({ note, timeoutMs, signal })
-    if (isDryRun || (await commit()).succeeded) return void this.deleted.push(...keys.map(({ name }) => name))
-    for (const { name, revision } of keys) {
-      try {
-        await this.#client.delete(keyOfString(name), { ifRevision: revision, note, timeoutMs, signal })
-        this.deleted.push(name)
-      } catch (error) {
-        if (!(error instanceof ClientError) || error.code !== 'PRECONDITION_FAILED') throw error
-        // Revision 0 means that another client has deleted the key.
-        if (error.details['currentRevision'] !== 0) this.kept.set(name, 'changed')
-      }
-    }
-  }
-
-  /** The command that undoes this run. Undefined if nothing is known to have changed. */
-  revertCommand(options: CommonOptions): string | undefined {
-    if (this.#rules.isDryRun || this.written.size + this.deleted.length === 0) return undefined
-    const bytes = keyToBytes(this.#prefix)
-    const isText = displayBytes(bytes) === bytes.toString()
-    const prefix = isText ? [bytes.toString()] : [bytes.toString('base64url'), '--key64']
-    const store = isMain(options) ? [] : ['--store', options.store!]
-    const flags = ['--to', `r${this.revision}`, ...store, '--endpoints', options.endpoints.join(',')]
-    return ['quorate', 'revert', '--prefix', ...prefix, ...flags].map(shellQuote).join(' ')
-  }
-
-  /** One line for each key that was written, deleted or kept. */
-  lines(): string[] {
-    return [
-      ...this.#sortedWrites().map(([name, effects]) => `write: ${shown(name)}${effectsText(effects)}`),
-      ...this.deleted.map((name) => `delete: ${shown(name)}`),
-      ...Array.from(this.kept, ([name, why]) => `keep: ${shown(name)} (${KEPT_BECAUSE[why]})`),
-    ]
-  }
-
-  #sortedWrites(): [KeyString, ImportSideEffects][] {
-    return [...this.written].sort(([a], [b]) => (a < b ? -1 : 1))
-  }
-
-  json(): object {
-    return {
-      deleted: this.deleted.length,
-      kept: this.kept.size,
-      writtenKeys: this.#sortedWrites().map(([name, effects]) => Object.assign(named(name), effects)),
-      deletedKeys: this.deleted.map(named),
-      keptKeys: Array.from(this.kept, ([name, reason]) => ({ ...named(name), reason })),
-    }
   }
 }
 
-const shown = (name: KeyString): string => displayBytes(keyToBytes(name))
-const named = (name: KeyString): object => keyJson(keyToBytes(name))
+/** A key with a lease is replaced even if it has expired or been renewed meanwhile. */
+const isConditional = ({ stored }: PlannedChange): boolean => stored?.lease === undefined
 
-const effectsText = ({ removesLease, changesContentType }: ImportSideEffects): string =>
-  (removesLease ? ' (removes its lease or TTL)' : '') + (changesContentType ? ' (changes its content type)' : '')
+const digestOf = ({ value, contentType = OCTET_STREAM }: ImportedEntry | Entry): string =>
+  createHash('sha256').update(`${contentType}\n`).update(value).digest('binary')
+
+const conflict = (name: KeyString): CommandFailure =>
+  new CommandFailure(
+    'PRECONDITION_FAILED',
+    EXIT.notApplied,
+    `another client changed ${shownKey(name)} during the import, so nothing was written; check that change, and run the command again`,
+  )
 
 const changedFile = (): InputError => new InputError('the file changed during the import, so no key was deleted')

@@ -4,7 +4,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { InputError, type ImportedEntry, type InputEnd } from './import-entry.ts'
+import { InputError, type ImportedEntry, type InputEnd, type InputFormat } from './import-entry.ts'
 import { InputReader } from './import-input.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
@@ -20,9 +20,11 @@ export class ImportSource {
   readonly #io: DataIo
   readonly #path: string | undefined
   readonly #signal: AbortSignal
+  readonly #format: InputFormat
 
   /** `file` is a path, or `-` for standard input. */
-  constructor(io: DataIo, file: string, signal: AbortSignal) {
+  constructor(io: DataIo, file: string, signal: AbortSignal, format: InputFormat) {
+    this.#format = format
     this.#io = io
     this.#path = file === '-' ? undefined : file
     this.name = file === '-' ? 'standard input' : file
@@ -81,7 +83,7 @@ export class ImportSource {
    * the input.
    */
   async read(take: (entries: readonly ImportedEntry[], bytes: number) => unknown): Promise<InputEnd> {
-    const reader = new InputReader()
+    const reader = new InputReader(this.#format)
     const source = this.#open()
     const onAbort = (): void => void source.destroy()
     this.#signal.addEventListener('abort', onAbort, { once: true })

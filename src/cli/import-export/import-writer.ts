@@ -2,7 +2,7 @@
 // not written.
 import type { PutCommand } from '../../api/commands.ts'
 import { checkCommand } from '../../client/calls/batch-request.ts'
-import { ClientError, type Client, type Key } from '../../client/index.ts'
+import { ClientError, type Client, type Entry, type Key, type TxnStep } from '../../client/index.ts'
 import { putCommand } from '../../client/options/commands.ts'
 import { OCTET_STREAM } from '../../client/entries/entry.ts'
 import { keyOfString, keyString } from '../../client/entries/keys.ts'
@@ -41,7 +41,7 @@ export interface ImportSideEffects {
   readonly changesContentType?: true
 }
 
-type OnKeyWritten = (name: KeyString, effects: ImportSideEffects) => void
+type OnKeyWritten = (item: ImportItem) => void
 
 export class ImportWriter {
   /** The number of keys written, or that would be written in a dry run. */
@@ -57,7 +57,7 @@ export class ImportWriter {
   readonly #client: Client
   readonly #rules: WriteRules
   readonly #onWritten: OnKeyWritten | undefined
-  #batch: Item[] = []
+  #batch: ImportItem[] = []
   #batchBytes = 0
   readonly #running = new Set<Promise<void>>()
   /** The keys in the current batch and in the batches in flight. */
@@ -119,7 +119,7 @@ export class ImportWriter {
    * Compares and writes one batch, and never rejects. The client combines the reads of one event loop turn into one
    * request, and does the same for the writes.
    */
-  async #run(batch: readonly Item[]): Promise<void> {
+  async #run(batch: readonly ImportItem[]): Promise<void> {
     let wanted = batch
     // If this check fails, it returns undefined and the comparison is skipped, so that the import does not wait for a
     // second timeout.
@@ -145,7 +145,7 @@ export class ImportWriter {
    * Whether the store has no keys in the range that the batch spans. This takes one read instead of one per key, and
    * for sorted input the same read also covers the following batches.
    */
-  async #areNew(batch: readonly Item[]): Promise<boolean> {
+  async #areNew(batch: readonly ImportItem[]): Promise<boolean> {
     if (!this.#isFresh) return false
     const { timeoutMs, signal } = this.#rules
     let first = batch[0]!
@@ -173,7 +173,7 @@ export class ImportWriter {
   }
 
   /** Resolves with the item if it needs a write; otherwise counts it as equal or skipped. */
-  async #compare(item: Item): Promise<Item | undefined> {
+  async #compare(item: ImportItem): Promise<ImportItem | undefined> {
     const { timeoutMs, signal, ifAbsent } = this.#rules
     const { entry, ttlMs } = item
     const current = await this.#client.get(item.key, { timeoutMs, signal })
@@ -185,24 +185,20 @@ export class ImportWriter {
       (current.lease !== undefined) === (ttlMs !== undefined)
     if (isEqual) return void this.equal++
     if (ifAbsent) return this.#skip('existing')
-    const effects: ImportSideEffects = {
-      ...(current.lease !== undefined && ttlMs === undefined && { removesLease: true }),
-      ...(current.contentType !== contentType && { changesContentType: true }),
-    }
-    return { ...item, effects }
+    return { ...item, before: current }
   }
 
   /** With --if-absent, each key needs its own write, because the condition applies per key. */
-  #writes(items: readonly Item[]): (() => Promise<void>)[] {
+  #writes(items: readonly ImportItem[]): (() => Promise<void>)[] {
     if (this.#rules.ifAbsent) return items.map((item) => () => this.#putIfAbsent(item))
     const { atomic } = BATCH
     const count = Math.ceil(items.length / atomic)
     return Array.from({ length: count }, (_, nth) => () => this.#putAll(items.slice(nth * atomic, (nth + 1) * atomic)))
   }
 
-  async #putAll(items: readonly Item[]): Promise<void> {
+  async #putAll(items: readonly ImportItem[]): Promise<void> {
     const { isDryRun, note, timeoutMs, signal } = this.#rules
-    const steps = items.map(({ command }) => ({ operation: command, read: () => {} }))
+    const steps = items.map(putStep)
     if (!isDryRun)
       await this.#client
         .txn()
@@ -211,7 +207,7 @@ export class ImportWriter {
     this.#count(items)
   }
 
-  async #putIfAbsent(item: Item): Promise<void> {
+  async #putIfAbsent(item: ImportItem): Promise<void> {
     const { key, entry, ttlMs } = item
     const { isDryRun, note, timeoutMs, signal } = this.#rules
     const { value, contentType } = entry
@@ -225,13 +221,13 @@ export class ImportWriter {
     }
   }
 
-  #count(items: readonly Item[]): void {
+  #count(items: readonly ImportItem[]): void {
     this.written += items.length
-    for (const { name, effects = {} } of items) this.#onWritten?.(name, effects)
+    for (const item of items) this.#onWritten?.(item)
   }
 
   /** Returns undefined if the entry is skipped. */
-  #itemOf(entry: ImportedEntry): Item | undefined {
+  #itemOf(entry: ImportedEntry): ImportItem | undefined {
     const item = importItemOf(entry, this.#rules)
     if (!('reason' in item)) return item
     if (item.reason === 'refused' && this.rejections.length < REJECTIONS_SHOWN)
@@ -244,6 +240,19 @@ export class ImportWriter {
   }
 }
 
+export const putStep = ({ command }: ImportItem): TxnStep<void> => ({ operation: command, read: () => {} })
+
+export const effectsOf = (
+  { entry, ttlMs }: ImportItem,
+  before: Pick<Entry, 'lease' | 'contentType'> | undefined,
+): ImportSideEffects => ({
+  ...(before?.lease !== undefined && ttlMs === undefined && { removesLease: true }),
+  ...(before && before.contentType !== (entry.contentType ?? OCTET_STREAM) && { changesContentType: true }),
+})
+
+export const inputName = ({ key }: ImportedEntry): KeyString =>
+  keyFromBytes(typeof key === 'string' ? Buffer.from(key) : key)
+
 interface SkippedEntry {
   readonly name: KeyString
   readonly reason: ImportSkipReason
@@ -251,8 +260,8 @@ interface SkippedEntry {
 }
 
 /** Returns the write for an entry, or the reason why it is skipped whatever the store contains. */
-export function importItemOf(entry: ImportedEntry, { prefix, leaseTtlMs }: WriteRules): Item | SkippedEntry {
-  let name = keyFromBytes(typeof entry.key === 'string' ? Buffer.from(entry.key) : entry.key)
+export function importItemOf(entry: ImportedEntry, { prefix, leaseTtlMs }: WriteRules): ImportItem | SkippedEntry {
+  let name = inputName(entry)
   if (prefix !== undefined) {
     if (!name.startsWith(prefix.from))
       return { name, reason: 'outside-prefix', detail: 'it is outside --prefix or --from-prefix' }
@@ -284,7 +293,7 @@ export function shownKey(name: KeyString): string {
   return shown.length > SHOWN_MAX ? `${shown.slice(0, SHOWN_MAX)}…` : shown
 }
 
-interface Item {
+export interface ImportItem {
   /** The key in a form that sorts in the store's order. */
   readonly name: KeyString
   readonly key: Key
@@ -292,5 +301,6 @@ interface Item {
   readonly ttlMs: number | undefined
   readonly command: PutCommand
   readonly bytes: number
-  readonly effects?: ImportSideEffects
+  /** The entry that the write replaces. */
+  readonly before?: Entry
 }

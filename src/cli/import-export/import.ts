@@ -5,10 +5,13 @@ import { boundString } from '../../client/entries/keys.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { TRANSFER_TIMEOUT_MS, type KeyOptions, type NoteCommandOptions } from '../shared/data-options.ts'
-import { InputError, type InputEnd } from './import-entry.ts'
+import { ImportDiff } from './import-diff.ts'
+import { InputError, type ImportedEntry, type InputEnd } from './import-entry.ts'
+import { OverlapFinder } from './import-overlap.ts'
 import { ImportPruner } from './import-prune.ts'
 import { ImportSource } from './import-source.ts'
-import { ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
+import { effectsOf, ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
+import type { PruneResult } from './prune-result.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal, warn, writeJson } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { argumentBytes, openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
@@ -23,6 +26,8 @@ export interface ImportOptions extends KeyOptions, NoteCommandOptions {
   readonly incomplete?: true
   readonly prune?: string
   readonly dryRun?: true
+  readonly diff?: true
+  readonly nested?: true
 }
 
 export const importFile = (io: DataIo, file: string, options: ImportOptions): Promise<void> =>
@@ -46,44 +51,54 @@ async function run(
     signal,
   }
   const pruned = prunedPrefixOf(options)
-  const source = new ImportSource(io, file, signal)
+  const source = new ImportSource(io, file, signal, options)
   // A session allows each write to be retried until its outcome is known.
   const client = openClient(options, { endpoints, expected, sessions: true })
-  const pruner = pruned === undefined ? undefined : new ImportPruner(client, rules, pruned)
-  const writer = new ImportWriter(client, rules, (name, effects) => pruner?.written.set(name, effects))
+  const diff = options.diff && new ImportDiff()
+  const pruner = pruned === undefined ? undefined : new ImportPruner(io, client, rules, pruned, diff)
+  const writer = new ImportWriter(client, rules, (item) => {
+    pruner?.result.written.set(item.name, effectsOf(item, item.before))
+    diff?.add(item.name, item.before, item.entry)
+  })
+  let state = 'the prefix is only partly updated'
   try {
     const total = await (pruner?.prepare(source) ?? source.check(options.incomplete === true))
-    // A run that is killed cannot report anything afterwards.
-    if (pruner !== undefined && !rules.isDryRun && options.json !== true)
-      await write(io.stderr, `starting at revision ${pruner.revision}\n`)
-    const { incompleteness: lack, warning } = await copy(io, source, writer, total, pruner)
-    if (warning !== undefined) await warn(io, options, warning)
-    if (pruner === undefined) return await report(io, writer, options, lack && `${source.name} ${lack}`)
-    await pruner.prune(io)
-    return await reportPruned(io, writer, pruner, options)
+    if (pruner !== undefined && options.json !== true) await announce(io, pruner.result, options)
+    const overlap = new OverlapFinder()
+    const { incompleteness: lack, warning } = await copy(io, source, total, writer, (entries) => {
+      overlap.add(entries, rules.prefix?.from)
+      return pruner?.select(entries) ?? entries
+    })
+    for (const text of [warning, overlap.warning]) if (text !== undefined) await warn(io, options, text)
+    if (pruner === undefined) return await report(io, writer, diff, options, lack && `${source.name} ${lack}`)
+    pruner.result.equal += writer.equal
+    await pruner.apply()
+    state = 'all changes were written, but the result was not checked'
+    if (!rules.isDryRun) await pruner.verify()
+    return await reportPruned(io, pruner.result, diff, options)
   } catch (error) {
     await writer.settled()
-    if (pruner !== undefined) await reportPartial(io, pruner, options)
-    throw importFailure(error, writer.written + (pruner?.deleted.length ?? 0), signal)
+    if (pruner === undefined) throw importFailure(error, writer.written, signal)
+    await reportPartial(io, pruner.result, state, options)
+    throw importFailure(error, pruner.result.written.size + pruner.result.deleted.length, signal)
   } finally {
     await client.close()
   }
 }
 
-/** Writes all entries. */
+/** Writes the entries that `select` returns. */
 async function copy(
   io: DataIo,
   source: ImportSource,
-  writer: ImportWriter,
   total: number | undefined,
-  pruner: ImportPruner | undefined,
+  writer: ImportWriter,
+  select: (entries: readonly ImportedEntry[]) => readonly ImportedEntry[],
 ): Promise<InputEnd> {
   const progress = new ProgressLine(io.stderr, { verb: 'imported', unit: 'keys', total })
   let done = 0
   try {
-    const end = await source.read(async (all) => {
-      const entries = pruner?.select(all) ?? all
-      await writer.write(entries)
+    const end = await source.read(async (entries) => {
+      await writer.write(select(entries))
       done += entries.length
       progress.update(done)
     })
@@ -134,13 +149,15 @@ const REASONS: Readonly<Record<ImportSkipReason, { readonly text: string; readon
 async function report(
   io: DataIo,
   { written, equal, leftOut, rejections: refusals }: ImportWriter,
+  diff: ImportDiff | undefined,
   options: ImportOptions,
   lack: string | undefined,
 ): Promise<number> {
   const isComplete = [...leftOut.keys()].every((why) => REASONS[why].isRequested)
   if (options.json === true) {
-    await writeJson(io, { written, equal, leftOut: Object.fromEntries(leftOut) })
+    await writeJson(io, { written, equal, leftOut: Object.fromEntries(leftOut), diff: diff?.json() })
   } else {
+    await diff?.print(io)
     const lines = [summaryOf(written, equal, options)]
     for (const [why, count] of leftOut) lines.push(`skipped: ${count} ${REASONS[why].text}`)
     await write(io.stdout, `${lines.join('\n')}\n`)
@@ -157,30 +174,44 @@ const summaryOf = (written: number, equal: number, { dryRun }: ImportOptions): s
 
 const UNDO = 'To undo this run, and also any later changes by others under the prefix, run:'
 
+/** A run that is killed cannot report anything afterwards. */
+async function announce(io: DataIo, { revision, isAtomic }: PruneResult, options: ImportOptions): Promise<void> {
+  if (options.dryRun !== true) await write(io.stderr, `starting at revision ${revision}\n`)
+  if (!isAtomic) await warn(io, options, 'this change is not atomic, because it does not fit in one transaction')
+}
+
 async function reportPruned(
   io: DataIo,
-  { written, equal }: ImportWriter,
-  pruner: ImportPruner,
+  result: PruneResult,
+  diff: ImportDiff | undefined,
   options: ImportOptions,
 ): Promise<number> {
-  const revert = pruner.revertCommand(options)
+  const [written, equal] = [result.written.size, result.equal]
+  const revert = result.revertCommand(options)
   if (options.json === true) {
     const undo = revert && { command: revert, warning: 'also undoes any later changes by others under the prefix' }
-    await writeJson(io, { written, equal, leftOut: {}, ...pruner.json(), revert: undo })
+    await writeJson(io, { written, equal, leftOut: {}, ...result.json(), diff: diff?.json(), revert: undo })
   } else {
-    const deleted = `${pruner.deleted.length} ${options.dryRun === true ? 'would be deleted' : 'deleted'}`
-    const lines = [...pruner.lines(), `${summaryOf(written, equal, options)}, ${deleted}, ${pruner.kept.size} kept`]
+    await diff?.print(io)
+    const deleted = `${result.deleted.length} ${options.dryRun === true ? 'would be deleted' : 'deleted'}`
+    const lines = [...result.lines(), `${summaryOf(written, equal, options)}, ${deleted}, ${result.kept.size} kept`]
     if (revert !== undefined) lines.push(UNDO, `  ${revert}`)
     await write(io.stdout, `${lines.join('\n')}\n`)
   }
-  return [...pruner.kept.values()].includes('changed') ? EXIT.notApplied : EXIT.ok
+  if (result.equalsFile) return EXIT.ok
+  await warn(
+    io,
+    options,
+    'the prefix differs from the file, because another client wrote to it; import the latest file again',
+  )
+  return EXIT.notApplied
 }
 
-async function reportPartial(io: DataIo, pruner: ImportPruner, options: ImportOptions): Promise<void> {
-  const revert = pruner.revertCommand(options)
+async function reportPartial(io: DataIo, result: PruneResult, state: string, options: ImportOptions): Promise<void> {
+  const revert = result.revertCommand(options)
   if (revert === undefined) return
-  if (options.json !== true) await write(io.stdout, `${pruner.lines().join('\n')}\n`)
-  await warn(io, options, `the prefix is only partly updated. ${UNDO} ${revert}`)
+  if (options.json !== true) await write(io.stdout, `${result.lines().join('\n')}\n`)
+  await warn(io, options, `${state}. ${UNDO} ${revert}`)
 }
 
 function prunedPrefixOf({ prune, key64 }: ImportOptions): KeyString | undefined {

@@ -64,7 +64,7 @@ export function checkCommand(command: ClientCommand): number {
 }
 
 /** The maximum request body, minus framing overhead. Only a transaction can exceed it. */
-const COMMAND_BYTES_MAX = 2 * WIRE_LIMITS.valueBytesMax - 4_096
+export const COMMAND_BYTES_MAX = 2 * WIRE_LIMITS.valueBytesMax - 4_096
 
 type ItemError = Extract<BatchItemResponse, { kind: 'error' }>
 export type BatchCommandOutcome = { readonly kind: 'result'; readonly result: CommandResult } | ItemError

@@ -61,6 +61,7 @@ export class Clone {
     return new Terminals(shell, this.folder, {
       ...process.env,
       NO_COLOR: '1',
+      XDG_CACHE_HOME: join(this.folder, '.cache'),
       PATH: path,
       QUORATE_BASE_PORT: `${this.basePort}`,
       QUORATE_LISTEN: `127.0.0.1:${this.basePort}`,

@@ -1,9 +1,10 @@
 // Operates stores through the CLI and the client, on one cluster of four machines that enforces accounts. The tests
 // build on each other.
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
 import { run, type RunOptions } from '../../cli/data-harness.ts'
 import { call, StoreCluster } from '../../support/store-cluster.ts'
@@ -88,6 +89,39 @@ test('one new token works on all shards, also after a rescue', async () => {
   for (const shard of ['events.0', 'events.1'])
     expect(await succeed('rescued', `auth self --store ${shard}`)).toBe('admin: admin\n')
 })
+
+test.each([
+  ['main', 'main', '', ''],
+  ['main', 'main', '--store main', 'orders'],
+  ['orders', 'orders', '--store orders', 'events.0'],
+  ['orders', 'orders', '', 'orders'],
+  ['events.1', 'rescued', '--store events.1', ''],
+])(
+  'the command that an import prints undoes it in %s (token %s, "%s", QUORATE_STORE=%s)',
+  async (store, token, flag, variable) => {
+    vi.stubEnv('QUORATE_STORE', variable)
+    onTestFinished(() => void vi.unstubAllEnvs())
+    writeFileSync(file('import.json'), '{"p/a":1}')
+    const count = () => succeed(token, `get --prefix= --count --store ${store}`)
+    const before = await count()
+    for (const target of [
+      '--prefix p/ --prune p/',
+      "--nested --from-prefix p/ --to-prefix -it's$é*/ --prune -it's$é*/",
+      '--key64 --from-prefix= --to-prefix _y8 --prune _y8',
+    ]) {
+      const printed = (await succeed(token, `import ${file('import.json')} ${target} ${flag}`.trim()))
+        .trim()
+        .split('\n')
+        .at(-1)
+      expect(await count()).not.toBe(before)
+      const words = execFileSync('sh', ['-c', `printf '%s\\n' ${printed}`], { encoding: 'utf8' })
+        .trim()
+        .split('\n')
+      expect(await run([...words.slice(1), '--yes', '--token-file', file(token)])).toMatchObject({ exitCode: 0 })
+      expect(await count()).toBe(before)
+    }
+  },
+)
 
 test('balance prints a plan, and moves the stores only with --apply', async () => {
   const plan = await succeed('main', 'store balance')

@@ -1,5 +1,4 @@
-// Reads a flat JSON object, such as {"shop/theme": "dark", "shop/port": 8080}, in which each member is a key and its
-// value.
+// Reads a JSON object whose members are keys and their values, such as {"shop/theme": "dark", "shop/port": 8080}.
 import { LONE_SURROGATE } from '../../client/entries/keys.ts'
 import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { JsonChunks, membersOf } from './import-json.ts'
@@ -7,10 +6,17 @@ import { JsonChunks, membersOf } from './import-json.ts'
 /** The size is limited because, unlike the other formats, this one is held in memory. */
 const MEBIBYTES_MAX = 64
 
-export class FlatReader implements EntryReader {
+type Members = Iterable<readonly [key: string, value: string]>
+
+export class ObjectReader implements EntryReader {
+  readonly #membersOf: (text: string) => Members
   readonly #json = new JsonChunks([], () => {})
   readonly #chunks: Buffer[] = []
   #bytes = 0
+
+  constructor(members: (text: string) => Members) {
+    this.#membersOf = members
+  }
 
   push(chunk: Buffer): readonly ImportedEntry[] {
     this.#json.write(chunk)
@@ -23,19 +29,23 @@ export class FlatReader implements EntryReader {
 
   end(): InputEnd {
     if (!this.#json.end()) throw new InputError('the JSON object is not closed')
-    const members = membersOf(Buffer.concat(this.#chunks).toString('utf8'))
-    const entries = Array.from(members, ([name, token]) => entryOf(name, token))
+    const members = this.#membersOf(Buffer.concat(this.#chunks).toString('utf8'))
+    const entries = Array.from(members, ([key, value]) => entryOf(key, value))
     return { entries, incompleteness: entries.length === 0 ? 'is empty' : undefined }
   }
 }
 
 /** Numbers and booleans keep their spelling, because parsing would change 1.10 or a 64-bit id. */
-function entryOf(name: string, token: string): ImportedEntry {
-  if (token === '{' || token === '[' || token === 'null')
-    throw new InputError(`the value of ${name} must be a string, a number or a boolean`)
-  const key = JSON.parse(name) as string
-  const value = token.startsWith('"') ? (JSON.parse(token) as string) : token
+export function* flatMembers(text: string): Members {
+  for (const [name, token] of membersOf(text)) {
+    if (token === '{' || token === '[' || token === 'null')
+      throw new InputError(`the value of ${name} must be a string, a number or a boolean, unless you pass --nested`)
+    yield [JSON.parse(name) as string, token.startsWith('"') ? (JSON.parse(token) as string) : token]
+  }
+}
+
+function entryOf(key: string, value: string): ImportedEntry {
   if (LONE_SURROGATE.test(key) || LONE_SURROGATE.test(value))
-    throw new InputError(`the member ${name} has a lone surrogate, which UTF-8 cannot encode`)
+    throw new InputError(`the member ${JSON.stringify(key)} has a lone surrogate, which UTF-8 cannot encode`)
   return { key, value: Buffer.from(value), hasLease: false }
 }
