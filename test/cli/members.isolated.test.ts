@@ -59,6 +59,11 @@ describe('member list', () => {
     ])
   })
 
+  test('shows the progress of a snapshot', async () => {
+    cluster.script(viewOf([...three, { ...learner('n4', 'it lacks 7 entries'), snapshotBytes: 300 * 2 ** 20 }]))
+    expect(String((await quorate(['list'])).stdout)).toMatch(/n4 .* receiving a snapshot: 300(\.0)? MiB so far\n/)
+  })
+
   test('omits the tolerance if the leader does not report it', async () => {
     cluster.script(viewOf(three, { tolerance: undefined }))
     expect((await quorate(['list'])).stdout.toString()).toMatch(/^3 voters\n/)

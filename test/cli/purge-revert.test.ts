@@ -6,8 +6,10 @@ import pino from 'pino'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { Client } from '../../src/client/client.ts'
 import { ClientError } from '../../src/client/index.ts'
+import { deferred } from '../../src/lib/deferred.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
+import { StateDb } from '../../src/storage/state-db/state-db.ts'
 import { run } from './data-harness.ts'
 
 let directory, node
@@ -33,6 +35,21 @@ async function quorate(...args) {
   return { ...result, stdout: result.stdout.toString() }
 }
 const json = async (...args) => JSON.parse((await quorate(...args, '--json')).stdout)
+
+test('purge shows that it is working while a member rewrites its files', async () => {
+  const shown = deferred()
+  const rewrite = vi.spyOn(StateDb.prototype, 'rewrite').mockImplementation(async function (...args) {
+    await shown.promise
+    rewrite.mockRestore()
+    return this.rewrite(...args)
+  })
+  await quorate('put', 'slow', 'x')
+  const args = ['purge', 'slow', '--endpoints', `http://127.0.0.1:${node.httpAddress.port}`, '--timeout', '60s']
+  expect(await run(args, { isTTY: true, onStderr: () => shown.resolve() })).toMatchObject({
+    exitCode: 0,
+    stderr: expect.stringContaining('waiting for the members to rewrite their files (1 s)'),
+  })
+})
 
 test('purge warns about a key without a version, and about a prefix', async () => {
   await quorate('put', 'p/secret', 'x')

@@ -6,17 +6,22 @@ import { silent } from '../storage/support.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 /** The state is at index 10, and the log ends at 20. */
-function open() {
+function open({ term = 1, isNeeded = false } = {}) {
   const [clock, peer, log, sendSnapshot] = [new VirtualClock(), { id: 'peer', matchIndex: 0 }, [], vi.fn()]
   const snapshot = { meta: { index: 10 }, close: () => log.push('closed'), discard: () => log.push('discarded') }
   const states = {
     current: { persisted: snapshot.meta, drain: async () => {}, openSnapshot: async () => snapshot },
+    finishInstall: async () => log.push('swapped'),
     receive: async () => ({ write() {}, finish: async () => snapshot, abort: () => log.push('aborted') }),
+  }
+  const offer = () => {
+    if (isNeeded) void snapshots.finishSwap()
+    return isNeeded
   }
   const snapshots = new SnapshotCoordinator(
     { states, transport: { sendSnapshot }, clock, logger: silent, mayShareState: () => true },
-    { term: 1, lastIndex: 20, status: () => ({ peers: [peer] }) },
-    { offer: () => false, reportSent: (_, outcome) => log.push(outcome) },
+    { term, lastIndex: 20, status: () => ({ peers: [peer] }) },
+    { offer, reportSent: (_, outcome) => log.push(outcome) },
   )
   return { snapshots, clock, peer, log, sendSnapshot }
 }
@@ -55,4 +60,31 @@ it('the snapshot of a new leader is received only after the transfer from the ol
   await expect(first).rejects.toThrow('reset')
   await snapshots.receive('new', 2, [])
   expect(log).toEqual(['aborted', 'discarded'])
+})
+
+it("after a former leader's snapshot, the new leader must confirm that the node needs another", async () => {
+  const { snapshots, log } = open({ term: 2, isNeeded: true })
+  await snapshots.receive('old', 1, [])
+  await expect(snapshots.receive('new', 2, [])).rejects.toThrow('just installed')
+  expect(log).toEqual(['swapped'])
+  for (let count = 0; count < 2; count++) await snapshots.receive('new', 2, [])
+  expect(log).toHaveLength(3)
+})
+
+it("a new leader keeps its log while the peer receives a former leader's snapshot", async () => {
+  const [{ snapshots, sendSnapshot, clock, peer }, follower] = [open({ term: 2 }), open({ term: 2, isNeeded: true })]
+  const chunks = new PassThrough()
+  const receiving = follower.snapshots.receive('old', 1, chunks)
+  sendSnapshot.mockImplementation((_, term) => follower.snapshots.receive('new', term, []))
+  for (let attempt = 0; attempt < 3; attempt++) {
+    await snapshots.send('peer')
+    clock.advance(20_000)
+    expect(snapshots.neededFrom()).toBe(0)
+  }
+  chunks.end()
+  await receiving
+  peer.matchIndex = 5
+  expect(snapshots.neededFrom()).toBe(5)
+  peer.matchIndex = 20
+  expect(snapshots.neededFrom()).toBe(Infinity)
 })

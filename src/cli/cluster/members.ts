@@ -6,6 +6,7 @@ import { splitNames, type CommonOptions } from '../shared/data-options.ts'
 import { EXIT, writeJson } from '../shared/output.ts'
 import { isMain, runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
+import { sizeText } from './status.ts'
 
 const HEAD = ['NAME', 'ROLE', 'ADDRESS', 'LAG', 'ALIVE', 'NOTE']
 
@@ -22,7 +23,7 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
       member.peer,
       member.lagEntries,
       member.reachable,
-      isMain(options) ? memberNote(member, cluster) : storeMemberNote(member, options.store!),
+      transferNote(member) ?? (isMain(options) ? memberNote(member, cluster) : storeMemberNote(member, options.store!)),
     ])
     await write(io.stdout, `${summary(cluster)}\n\n${tableText(HEAD, rows)}`)
     if (cluster.change !== undefined) await write(io.stderr, `note: ${cluster.change}\n`)
@@ -107,6 +108,11 @@ function roleOf({ role, kind, standby }: MemberStatus): string {
   if (role === 'leader') return role
   return standby === true ? 'standby' : kind
 }
+
+const transferNote = ({ snapshotBytes, reachable }: MemberStatus): string | undefined =>
+  snapshotBytes === undefined || reachable === false
+    ? undefined
+    : `receiving a snapshot: ${sizeText(snapshotBytes)} so far`
 
 const storeMemberNote = ({ name, reachable, waitsFor }: MemberStatus, store: string): string | null =>
   reachable === false ? `check the machine ${machineOfMember(store, name)}` : waitsFor

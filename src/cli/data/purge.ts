@@ -11,6 +11,7 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { argumentBytes, isMain, withMain, runCommand, type CommandContext } from '../shared/run-command.ts'
+import { WaitLine } from '../shared/wait-line.ts'
 
 export interface PurgeCommandOptions extends CommonOptions {
   readonly key64?: true
@@ -34,7 +35,10 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
     const { client, signal } = context
     if ((key === undefined) !== (options.status === true))
       throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'specify either a KEY or --status')
-    const result = key === undefined ? undefined : await purgeKey(context, argumentBytes(key, options.key64, 'KEY'))
+    const result =
+      key === undefined
+        ? undefined
+        : await withElapsedTime(io, options, purgeKey(context, argumentBytes(key, options.key64, 'KEY')))
     const status = result ?? (await client.purgeStatus({ signal }))
     const { previousCopies, notes } = await findCopies(status, options, signal)
     const warnings = [...(result?.warnings ?? []), ...notes]
@@ -50,6 +54,22 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
     }
     return status.complete ? EXIT.ok : EXIT.unavailable
   })
+
+/** A large store takes minutes. */
+async function withElapsedTime<T>(io: DataIo, { json }: CommonOptions, purging: Promise<T>): Promise<T> {
+  const line = new WaitLine(io.stderr, json)
+  let seconds = 0
+  // A failure to display progress must not fail the purge.
+  const show = (): void =>
+    void line.show(`waiting for the members to rewrite their files (${++seconds} s)`).catch(() => {})
+  const timer = setInterval(show, 1_000)
+  try {
+    return await purging
+  } finally {
+    clearInterval(timer)
+    if (seconds > 0) await line.end()
+  }
+}
 
 /**
  * Adds the copies on machines that no longer host the store, which only `main` can report. The store's token is not

@@ -23,7 +23,7 @@ export interface SnapshotPort {
   onSwapped(index: LogIndex): void
 }
 
-/** A peer that has installed a snapshot from this node and still needs the entries that follow the snapshot. */
+/** A peer that is getting or has installed a snapshot, and still needs the entries that follow the snapshot. */
 interface CatchUp {
   /** The last index that the peer is known to have. */
   index: LogIndex
@@ -35,6 +35,9 @@ interface CatchUp {
 
 /** How long the log is kept for a peer that makes no progress. */
 const CATCH_UP_TIMEOUT_MS = 30_000
+
+/** A sender recognizes this rejection by its text, because the protocol has no code for it. */
+const BUSY = 'another snapshot is being received'
 
 /** A verified snapshot that is waiting for the Raft core to request its installation. */
 interface Incoming {
@@ -51,6 +54,11 @@ export class SnapshotCoordinator {
   readonly #catchingUp = new Map<NodeId, CatchUp>()
   isReceiving = false
   #incoming: Incoming | undefined
+  /**
+   * The term in which a former leader's snapshot was installed. The leader of that term may have decided on its own
+   * snapshot before that, so its next one is rejected. It sends another if its log does not continue the state.
+   */
+  #overlappedTerm: Term | undefined
   /** The bytes received in the current or the latest transfer. */
   receivedBytes = 0
   /** The bytes sent to each peer with a transfer in progress. */
@@ -113,17 +121,23 @@ export class SnapshotCoordinator {
         await snapshot.close()
       }
       const index = snapshot.meta.index
-      const giveUpAtMs = this.#deps.clock.now() + CATCH_UP_TIMEOUT_MS
-      this.#catchingUp.set(peer, { index, target: this.#raft.lastIndex, giveUpAtMs })
+      this.#keepLog(peer, index)
       this.#deps.logger.info({ peer, index }, 'the peer has installed the snapshot')
       this.#port.reportSent(peer, 'installed')
     } catch (error) {
+      // The index of a former leader's snapshot is unknown here, so the peer may need the whole log.
+      if (String(error).includes(BUSY)) this.#keepLog(peer, 0)
       this.#deps.logger.warn({ peer, error: String(error) }, 'failed to send a snapshot; retrying')
       this.#port.reportSent(peer, 'failed')
     } finally {
       this.#sending.delete(peer)
       this.sentBytes.delete(peer)
     }
+  }
+
+  #keepLog(peer: NodeId, index: LogIndex): void {
+    const giveUpAtMs = this.#deps.clock.now() + CATCH_UP_TIMEOUT_MS
+    this.#catchingUp.set(peer, { index, target: this.#raft.lastIndex, giveUpAtMs })
   }
 
   async *#counted(peer: NodeId, snapshot: StateSnapshot): AsyncIterable<Uint8Array> {
@@ -136,7 +150,11 @@ export class SnapshotCoordinator {
 
   /** Receives a snapshot. Resolves when it has been installed or turns out not to be needed. */
   async receive(from: NodeId, term: Term, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    if (this.isReceiving) throw new Error('another snapshot is being received')
+    if (this.isReceiving) throw new Error(BUSY)
+    if (term === this.#overlappedTerm) {
+      this.#overlappedTerm = undefined
+      throw new Error(`${BUSY} or was just installed`)
+    }
     this.isReceiving = true
     try {
       this.#deps.logger.info({ from, term }, 'receiving a snapshot')
@@ -144,8 +162,9 @@ export class SnapshotCoordinator {
       const settled = deferred<void>()
       settled.promise.catch(() => {}) // Nothing awaits it if the snapshot is discarded.
       this.#incoming = { snapshot, settled }
-      if (this.#port.offer(from, term, snapshot.meta)) await settled.promise
-      else await this.#discard()
+      if (!this.#port.offer(from, term, snapshot.meta)) return await this.#discard()
+      await settled.promise
+      if (term < this.#raft.term) this.#overlappedTerm = this.#raft.term
     } finally {
       this.isReceiving = false
     }
