@@ -20,6 +20,7 @@ import type { LogIndex, NodeId, RoleChange } from '../raft/index.ts'
 import { AccessControl } from './access-control.ts'
 import { describeRole } from './cluster/cluster-view.ts'
 import { ClusterServices } from './cluster/cluster-services.ts'
+import type { BackupClaim } from './cluster/backup-assignment.ts'
 import type * as facade from './facade.ts'
 import { HealthMonitor } from './health/health-monitor.ts'
 import { collectStats, type NodeStats } from './metrics.ts'
@@ -246,11 +247,17 @@ export class QuorateNode implements facade.NodeOperations {
     return this.#services.copies.log(this.#ports.log, index, this.#services.timeMs)
   }
 
-  /** Whether this node should write the scheduled backups. Poll it every few seconds. */
-  async claimBackupAssignment(): Promise<boolean> {
-    const isAssigned = this.readiness().ok && (await this.#cluster.control.claimBackupAssignment())
-    if (!isAssigned) this.#driver.backedUpIndex = Infinity
-    return isAssigned
+  /** Describes the state after a linearizable read. */
+  summarizeState(timeoutMs: number): Promise<facade.StateSummary> {
+    return this.#services.copies.summarize(timeoutMs)
+  }
+
+  /** Whether this node should write the scheduled backups, or the conflict at its destination. Poll it regularly. */
+  async claimBackupAssignment(claim: BackupClaim = {}): Promise<boolean | string> {
+    const assignment = this.readiness().ok && (await this.#cluster.control.claimBackupAssignment(claim))
+    // A leader of an earlier release ignores the conflict.
+    if (assignment !== true || claim.conflict !== undefined) this.#driver.backedUpIndex = Infinity
+    return assignment
   }
 
   /** The log index of the latest purge that this node has applied, or 0 if there is none. */

@@ -49,6 +49,7 @@ import type { DataDirectory } from '../storage/data-directory.ts'
 import { FileMonitor, IncompleteDatabaseError } from '../storage/file-monitor.ts'
 import { LockMonitor } from '../storage/lock-monitor.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
+import { readSmallFile, replaceSmallFile } from '../storage/small-file.ts'
 import { eraseRetired } from '../storage/erase-retired.ts'
 import { openStateStorage, prepareLevelDb, openFileShare, staggeredBufferSize } from '../storage/state-db/index.ts'
 import { hasEntry, openRaftLog } from '../storage/wal/open-raft-log.ts'
@@ -323,7 +324,13 @@ async function backupSchedulerOf(
     release: VERSION,
     tokenMark: identity.joined && clusterToken === '' ? null : tokenMark(clusterToken),
   }
-  return new BackupScheduler(node, archive, backup, { ...writer, logger, clock: systemClock, closing, watchesDrive })
+  const conflictPath = resolve(dataDir, 'groups/0/backup-conflict')
+  const conflictFile = {
+    read: () => readSmallFile(nodeFileSystem, conflictPath) as Promise<object | undefined>,
+    write: (content: object) => replaceSmallFile(nodeFileSystem, conflictPath, content),
+  }
+  const dependencies = { ...writer, logger, clock: systemClock, closing, watchesDrive, conflictFile }
+  return new BackupScheduler(node, archive, backup, dependencies)
 }
 
 /**

@@ -83,6 +83,10 @@ test.each<[Partial<StoreStatus>, readonly string[]]>([
   ],
   [{ authMode: 'permissive' }, ['problem: the store a does not enforce accounts']],
   [{ clusterVersion: 5 }, ['note: the store a is at cluster version 5, and main is at 6']],
+  [
+    { backup: { baseAgeMs: null, logAgeMs: null, conflict: 'x' } },
+    ['problem: the backups of the store a have stopped'],
+  ],
   [{ backup: null }, ['problem: the age of the last backup of the store a is unknown']],
   [
     { backup: { baseAgeMs: 0, logAgeMs: null, gapAgeMs: 0 } },

@@ -45,6 +45,30 @@ it('members ask the leader, and a new leader decides again', async () => {
   expect([await ask(b), await ask(a)]).toEqual([true, false])
 })
 
+it('a conflict reaches the members with the same destination, and leaves the assignment to the others', async () => {
+  const cluster = await MemoryCluster.started(3)
+  await cluster.until(() => cluster.members.every(({ name }) => cluster.node(name).readiness().ok))
+  const ask = (name, claim) => cluster.settled(cluster.node(name).claimBackupAssignment(claim))
+  const [a, b] = cluster.followers
+  await ask(a, { destination: 'old', conflict: 'proof' })
+  for (const name of [b, cluster.leader]) expect(await ask(name, { destination: 'old' })).toBe('proof')
+  expect(await ask(b, { destination: 'new' })).toBe(true)
+})
+
+it('the summary of a lagging follower includes every entry that another member has applied', async () => {
+  const cluster = await MemoryCluster.started(3)
+  await cluster.until(() => cluster.members.every(({ name }) => cluster.node(name).readiness().ok))
+  const { leader, followers } = cluster
+  const follower = cluster.node(followers[0])
+  cluster.isolate(followers[0])
+  await cluster.mustPut(leader, 'key', 'value')
+  const { appliedIndex } = cluster.node(leader).status()
+  expect(follower.status().appliedIndex).toBeLessThan(appliedIndex)
+  const summary = follower.summarizeState(10_000)
+  cluster.rejoin(followers[0])
+  expect((await cluster.settled(summary)).index).toBeGreaterThanOrEqual(appliedIndex)
+})
+
 it('the log keeps entries that are not backed up yet while this node has the assignment', async () => {
   const cluster = await MemoryCluster.started(1, { logRetention: { retainBytes: 1_000, retainEntries: 8 } })
   const node = cluster.node('n1')

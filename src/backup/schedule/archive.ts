@@ -64,12 +64,28 @@ export class Archive {
   readonly #keys: readonly Uint8Array[]
   /** The key of new objects. */
   readonly #key: Uint8Array | undefined
+  #isFrozen = false
 
   /** @param keys Objects are read with any of these keys, and written with the first. */
   constructor(backend: ArchiveBackend, keys: BackupKeys) {
     this.backend = backend
     this.#keys = keyList(keys)
     this.#key = this.#keys[0]
+  }
+
+  /** Makes all further writes and removals fail. A base backup in progress still removes its own chunks. */
+  freeze(): void {
+    this.#isFrozen = true
+  }
+
+  get #writable(): ArchiveBackend {
+    if (this.#isFrozen) throw new ArchiveError('BAD_PLACE', `${this.backend.name} must no longer be changed`)
+    return this.backend
+  }
+
+  /** Resolves with false if the backend does not allow it. */
+  remove(name: string): Promise<boolean> {
+    return this.#writable.remove(name)
   }
 
   /** Lists the clusters that have backups here, named as by `clusterName`. */
@@ -173,14 +189,14 @@ export class Archive {
   ): Promise<BaseBackup> {
     let bytes = 0
     for await (const chunk of inChunks(writeBackup(preamble, parts, this.#key))) {
-      await this.backend.put(chunkName(name, pieces.length), chunk)
+      await this.#writable.put(chunkName(name, pieces.length), chunk)
       pieces.push({ sha256: sha256(chunk) })
       bytes += chunk.length
     }
     const base: BaseBackup = { name, preamble, bytes, pieces }
     await this.checkBase(base)
     const manifest = JSON.stringify({ layout: 1, preamble, bytes, pieces })
-    await this.backend.put(`${name}/done`, Buffer.from(`${sha256(manifest)} ${manifest}`))
+    await this.#writable.put(`${name}/done`, Buffer.from(`${sha256(manifest)} ${manifest}`))
     await this.manifest(name)
     return base
   }
@@ -214,7 +230,7 @@ export class Archive {
     const [first, last] = [entries[0]!.index, entries.at(-1)!.index]
     const name = newLogName(clusterName(preamble.clusterId, preamble.life), first, last)
     const content = Buffer.concat(file)
-    await this.backend.put(name, content)
+    await this.#writable.put(name, content)
     const log = { name, first, last, sha256: sha256(content) }
     await this.verifyLog(log)
     return log

@@ -67,7 +67,7 @@ export class ChainSurveyor {
 }
 
 /** Returns the segments that share an entry with another one. */
-function overlapping(logs: readonly LogSegmentName[]): LogSegmentName[] {
+export function overlapping(logs: readonly LogSegmentName[]): LogSegmentName[] {
   const found: LogSegmentName[] = []
   let furthest: LogSegmentName | undefined
   for (const log of logs.toSorted((a, b) => a.first - b.first)) {

@@ -58,12 +58,12 @@ export class IncompleteBaseTracker {
   }
 }
 
-async function removeAll({ backend }: Archive, names: readonly string[], logger: Logger): Promise<void> {
+async function removeAll(archive: Archive, names: readonly string[], logger: Logger): Promise<void> {
   for (const name of names) {
-    if (await backend.remove(name)) continue
+    if (await archive.remove(name)) continue
     logger.info(
       { name },
-      `${backend.name} does not allow this node to delete old backups; use a lifecycle rule to remove them`,
+      `${archive.backend.name} does not allow this node to delete old backups; use a lifecycle rule to remove them`,
     )
     return
   }

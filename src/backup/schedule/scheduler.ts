@@ -6,12 +6,14 @@ import { messageOf } from '../../lib/errors.ts'
 import type { BackupStatus } from '../../api/json/status.ts'
 import { preambleOf, type Preamble } from '../format/preamble.ts'
 import { compressed } from '../format/compression.ts'
+import type { BackupClaim } from '../../node/cluster/backup-assignment.ts'
 import type { ServingIdentity, LogCopy, StateCopy, StateSummary } from '../../node/facade.ts'
 import type { Clock, Logger } from '../../node/ports.ts'
 import type { Archive } from './archive.ts'
 import { clusterName } from './names.ts'
 import { verifyChain, findChain, resumeIndexOf, EMPTY_CHAIN, type BackupChain } from './chain.ts'
 import { ChainSurveyor, type ChainSurvey } from './chain-survey.ts'
+import { HistoryCheck, HistoryConflict, type OwnHistory } from './history-check.ts'
 import { RepairBackoff } from './repair-backoff.ts'
 import { removeOutdated, IncompleteBaseTracker } from './retention.ts'
 
@@ -35,6 +37,8 @@ interface SchedulerDependencies {
    * has seen the drive mounted.
    */
   readonly watchesDrive?: boolean
+  /** Keeps a conflict across restarts, after which the log may no longer have the entries that proved it. */
+  readonly conflictFile?: { read(): Promise<BackupClaim | undefined>; write(claim: BackupClaim): Promise<void> }
 }
 
 /** What this process knows about the backups. Times are in Unix milliseconds, and undefined while unknown. */
@@ -50,11 +54,10 @@ export interface BackupProgress {
 }
 
 /** The part of a node that the scheduler uses. */
-export interface BackupSource {
+export interface BackupSource extends OwnHistory {
   identity(): ServingIdentity
-  claimBackupAssignment(): Promise<boolean>
+  claimBackupAssignment(claim: BackupClaim): Promise<boolean | string>
   copyState(timeoutMs: number): Promise<StateCopy>
-  copyLog(index: number): Promise<LogCopy | 'compacted' | undefined>
   lastPurgeIndex(): number
 }
 
@@ -85,10 +88,16 @@ export class BackupScheduler {
   readonly #watchesDrive: boolean
   readonly #incomplete = new IncompleteBaseTracker()
   readonly #surveyor: ChainSurveyor
+  readonly #history: HistoryCheck
+  readonly #conflictFile: SchedulerDependencies['conflictFile']
   readonly #repairs = new RepairBackoff()
   #running: Promise<void> = Promise.resolve()
   #writingBase: Promise<void> | undefined
   #hasDuty = false
+  /** The proof that the archive holds another copy's history. It is never cleared. */
+  #conflict: string | undefined
+  /** The content of the conflict file, once it has been read. */
+  #saved: BackupClaim | undefined
   /** The base backup and log segment that the next segment continues. */
   #chain = EMPTY_CHAIN
   /** Index of the last archived entry. Undefined if the log cannot be archived until a new base backup has started. */
@@ -126,12 +135,15 @@ export class BackupScheduler {
       timeOfDay = Date.now,
       closing = new AbortController(),
       watchesDrive = false,
+      conflictFile,
       ...writer
     }: SchedulerDependencies,
   ) {
     this.#source = source
     this.#archive = archive
     this.#surveyor = new ChainSurveyor(archive)
+    this.#history = new HistoryCheck(source, archive)
+    this.#conflictFile = conflictFile
     this.#schedule = schedule
     this.#writer = { release: writer.release, tokenMark: writer.tokenMark }
     this.#logger = logger
@@ -143,20 +155,23 @@ export class BackupScheduler {
 
   /**
    * The ages of the latest backups, or undefined unless this node writes them. The age of the log is reported only
-   * while the newest state can be restored.
+   * while the newest state can be restored. Every node reports a conflict.
    */
   get status(): BackupStatus | undefined {
+    if (this.#conflict !== undefined) return { baseAgeMs: null, logAgeMs: null, conflict: this.#conflict }
     if (!this.#hasDuty) return undefined
     const gapAgeMs = this.#ageOf(this.#gapAtMs)
     return {
       baseAgeMs: this.#ageOf(this.#baseAtMs),
-      logAgeMs: this.#isBroken ? null : this.#ageOf(this.#logAtMs),
+      logAgeMs: this.#needsBase ? null : this.#ageOf(this.#logAtMs),
       ...(gapAgeMs !== null && { gapAgeMs }),
     }
   }
 
   /** For metrics. The times remain available after the duty moves to another node. */
   get reached(): BackupProgress {
+    if (this.#conflict !== undefined)
+      return { baseAtMs: undefined, logAtMs: undefined, gapAtMs: undefined, isFailing: true }
     const dateOf = (atMs: number | undefined): number | undefined =>
       atMs === undefined ? undefined : this.#timeOfDay() - this.#ageOf(atMs)!
     return {
@@ -165,6 +180,10 @@ export class BackupScheduler {
       gapAtMs: dateOf(this.#gapAtMs),
       isFailing: this.#isFailing,
     }
+  }
+
+  get #needsBase(): boolean {
+    return this.#isBroken || !this.#history.isConfirmed
   }
 
   start(): void {
@@ -194,25 +213,61 @@ export class BackupScheduler {
   async #tick(): Promise<void> {
     const { clusterId, life } = this.#source.identity()
     if (life === null) return this.#waitForUpgrade()
-    // The request fails when there is no leader, but then there are no new entries to archive either.
-    if (!(await this.#source.claimBackupAssignment().catch(() => false))) {
+    const cluster = clusterName(clusterId, life)
+    const destination = `${this.#archive.backend.name}/${cluster}`
+    this.#saved ??= (await this.#conflictFile?.read()) ?? {}
+    const conflict = this.#conflict ?? (this.#saved.destination === destination ? this.#saved.conflict : undefined)
+    const assignment = conflict ?? (await this.#claim({ destination }))
+    if (typeof assignment === 'string') return this.#stopWriting(destination, assignment)
+    if (!assignment) {
       this.#hasDuty = false
       this.#isFailing = false
       return this.#checkDrive()
     }
-    const cluster = clusterName(clusterId, life)
+    await this.#writeDue(cluster).catch((error: unknown) => {
+      if (!(error instanceof HistoryConflict)) throw error
+      return this.#stopWriting(destination, error.message)
+    })
+  }
+
+  /** The request fails when there is no leader, but then there are no new entries to archive either. */
+  #claim(claim: BackupClaim): Promise<boolean | string> {
+    return this.#source.claimBackupAssignment(claim).catch(() => false)
+  }
+
+  /** Runs at every tick after a conflict, so that each new leader passes it on to the other members. */
+  async #stopWriting(destination: string, conflict: string): Promise<void> {
+    if (this.#conflict === undefined)
+      this.#logger.error(
+        { place: this.#archive.backend.name },
+        `scheduled backups have stopped, because this cluster was rolled back or cloned, and the existing backups have another history: ${conflict}. ` +
+          "Restart the nodes with a new --backup-to. The old destination may hold another copy's data",
+      )
+    this.#conflict = conflict
+    this.#archive.freeze()
+    const claim = { destination, conflict }
+    await this.#claim(claim)
+    if (this.#saved?.destination === destination) return
+    await this.#conflictFile?.write(claim)
+    this.#saved = claim
+  }
+
+  async #writeDue(cluster: string): Promise<void> {
     const { everyMs, logEveryMs } = this.#schedule
     if (!this.#hasDuty) await this.#loadChain(cluster)
     else await this.#checkChain(cluster)
     this.#skipPurged()
-    const isBaseDue = this.#isBroken || this.#isDue(this.#baseAtMs, everyMs)
+    const isBaseDue = this.#needsBase || this.#isDue(this.#baseAtMs, everyMs)
     if (isBaseDue && this.#writingBase === undefined && this.#repairs.allowsBase(this.#clock.now())) {
+      await this.#history.compare(cluster)
       this.#writingBase = this.#writeBase(cluster)
-        .catch((error: unknown) => this.#fail(error))
+        .catch((error: unknown) => (this.#conflict === undefined ? this.#fail(error) : undefined))
         .finally(() => (this.#writingBase = undefined))
     }
     // The log must soon reach a base backup in progress. Otherwise a reader concludes that changes were lost.
-    if (this.#writingBase !== undefined || this.#isDue(this.#logAtMs, logEveryMs)) await this.#writeLog()
+    if (this.#writingBase === undefined && !this.#isDue(this.#logAtMs, logEveryMs)) return
+    await this.#history.compareIfContinued(cluster)
+    await this.#writeLog()
   }
 
   async #checkDrive(): Promise<void> {
@@ -248,6 +303,7 @@ export class BackupScheduler {
   async #loadChain(cluster: string): Promise<void> {
     const place = this.#archive.backend.name
     const known = this.#chain.base
+    await this.#history.compare(cluster)
     const survey = await this.#surveyor.survey(cluster)
     // Entries before a purge are left out on purpose.
     if (survey?.defect !== undefined && survey.end >= this.#source.lastPurgeIndex()) this.#reportGap(survey.defect)
@@ -318,6 +374,7 @@ export class BackupScheduler {
 
   /** Checks the rest of the chain, including what other nodes have added to it. */
   async #surveyChain(cluster: string): Promise<void> {
+    await this.#history.compare(cluster)
     const survey = await this.#surveyor.survey(cluster)
     this.#surveyedAtMs = this.#clock.now()
     if (survey === undefined || survey.defect !== undefined || survey.otherKey !== undefined)
@@ -341,6 +398,7 @@ export class BackupScheduler {
       const startedAtMs = this.#clock.now()
       const preamble = { ...this.#preamble(copy), clusterTimeMs: copy.clusterTimeMs }
       this.#archivedIndex ??= copy.index
+      this.#history.onBaseStarted(preamble)
       const base = await this.#archive.writeBase(
         preamble,
         compressed('state', abortable(this.#closing.signal, copy.chunks())),
@@ -353,6 +411,7 @@ export class BackupScheduler {
       this.#baseAtMs = startedAtMs
       this.#isBroken = false
       this.#isFailing = false
+      this.#history.onBaseWritten(preamble)
       this.#repairs.onBaseWritten(this.#clock.now())
       // An object that follows this base backup may have been lost while it was written.
       this.#surveyedAtMs = undefined
@@ -394,14 +453,17 @@ export class BackupScheduler {
         this.#isBroken = true
         return
       }
+      // The next writer would take a matching segment as confirmation of the chain that it continues.
+      if (!this.#history.isConfirmed && !this.#isBroken) return
       if (copy !== undefined) {
         const log = await this.#archive.writeLog(this.#logPreamble(copy, this.#archivedIndex), copy.entries)
+        this.#history.onLogWritten(log)
         this.#chain = { ...this.#chain, log }
         this.#archivedIndex = log.last
       }
       if (copy !== undefined && this.#archivedIndex < copy.state.index) continue
       this.#logAtMs = startedAtMs
-      if (this.#isBroken) return
+      if (this.#needsBase) return
       this.#completeAtMs = startedAtMs
       if (this.#writingBase === undefined) this.#isFailing = false
       return

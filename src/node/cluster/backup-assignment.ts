@@ -8,6 +8,14 @@ import type { NodeId } from '../../raft/index.ts'
 /** A member loses the assignment if it does not poll for this long, which is several polling intervals. */
 const ASSIGNMENT_TTL_MS = 30_000
 
+/** A member's request for the assignment. Members of releases up to 0.9.0 send neither field. */
+export interface BackupClaim {
+  /** Where the member writes this cluster's backups. */
+  readonly destination?: string
+  /** The proof that the destination holds the history of another copy of the cluster. */
+  readonly conflict?: string
+}
+
 export class BackupAssignment {
   readonly #clock: Pick<Clock, 'now'>
   readonly #self: MemberInfo
@@ -15,6 +23,8 @@ export class BackupAssignment {
   #holder: { readonly member: NodeId; readonly untilMs: number } | undefined
   /** When this leader first requested the assignment for itself. */
   #askingSinceMs: number | undefined
+  /** The last claim with a conflict. Other members may have compacted the entries that prove it. */
+  #reported: BackupClaim | undefined
 
   constructor(clock: Pick<Clock, 'now'>, self: MemberInfo, others: () => readonly MemberInfo[]) {
     this.#clock = clock
@@ -22,8 +32,14 @@ export class BackupAssignment {
     this.#others = others
   }
 
-  /** Returns whether `member` may write the backups. Called on the leader, including for the leader's own requests. */
-  grant(member: NodeId): boolean {
+  /**
+   * Returns whether `member` may write the backups, or the conflict at its destination. Called on the leader, including
+   * for the leader's own requests.
+   */
+  grant(member: NodeId, claim: BackupClaim = {}): boolean | string {
+    if (typeof claim.conflict === 'string') this.#reported = claim
+    const { destination, conflict } = this.#reported ?? {}
+    if (conflict !== undefined && destination === claim.destination) return conflict
     const nowMs = this.#clock.now()
     const isSelf = member === this.#self.id
     const holder = this.#holder !== undefined && this.#holder.untilMs > nowMs ? this.#holder.member : undefined

@@ -6,7 +6,7 @@ import { MAIN_STORE } from '../../api/stores.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type { ClusterStatus } from '../../api/json/status.ts'
 import { unreachable } from '../../lib/assert.ts'
-import { BackupAssignment } from './backup-assignment.ts'
+import { BackupAssignment, type BackupClaim } from './backup-assignment.ts'
 import { describeCluster, type ClusterViewSource } from './cluster-view.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
@@ -159,11 +159,12 @@ export class ControlPlane {
     return Promise.allSettled(this.#pendingMemberRequests)
   }
 
-  /** Whether this node should write the scheduled backups. Poll it every few seconds. */
-  async claimBackupAssignment(): Promise<boolean> {
+  /** Whether this node should write the scheduled backups, or the conflict at its destination. */
+  async claimBackupAssignment(claim: BackupClaim): Promise<boolean | string> {
     const { raft } = this.#driver
-    if (raft.isLeader) return this.#backupAssignment.grant(this.#options.self.id)
-    return raft.leaderId !== undefined && (await this.#askLeader('backup-duty', {})) === true
+    if (raft.isLeader) return this.#backupAssignment.grant(this.#options.self.id, claim)
+    const response = raft.leaderId !== undefined && (await this.#askLeader('backup-duty', claim))
+    return typeof response === 'string' ? response : response === true
   }
 
   /** Sends a request to the store supervisor on a member's machine. Resolves with null if that member has none. */
@@ -218,7 +219,9 @@ export class ControlPlane {
       case 'purge-progress':
         return this.#eraser.progress()
       case 'backup-duty':
-        return this.#respond(() => Promise.resolve(this.#driver.raft.isLeader && this.#backupAssignment.grant(from.id)))
+        return this.#respond(() =>
+          Promise.resolve(this.#driver.raft.isLeader && this.#backupAssignment.grant(from.id, body ?? {})),
+        )
       default:
         return unreachable(kind)
     }

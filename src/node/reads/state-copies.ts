@@ -44,6 +44,12 @@ export class StateCopies {
     }
   }
 
+  async summarize(timeoutMs: number): Promise<StateSummary> {
+    await this.#confirmed(timeoutMs)
+    const { meta, configuration } = this.#states.current
+    return summaryOf(meta, configuration.members)
+  }
+
   /** Returns the applied entries after `index`, undefined if there are none, or 'compacted' if the log starts later. */
   async log(
     log: Pick<RaftStorage, 'read'>,

@@ -81,7 +81,9 @@ export function stateOf(
   return { health: 'good', text: 'Follows the leader' }
 }
 
-export function backupText({ logAgeMs, gapAgeMs }: BackupStatus): string {
+export function backupText({ logAgeMs, gapAgeMs, conflict }: BackupStatus): string {
+  if (conflict !== undefined)
+    return 'Scheduled backups have stopped, because their destination may hold the data of another copy of this cluster. Set a new --backup-to.'
   const coverage =
     logAgeMs === null
       ? 'Scheduled backups are not confirmed to include the latest writes yet.'

@@ -316,7 +316,7 @@ describe('an incomplete base backup', () => {
   })
 })
 
-it('a survey adds two listings to the requests of five minutes', async () => {
+it('five minutes cost one listing for each segment, and four for the survey', async () => {
   const site = await Site.open(0)
   let listings = 0
   await site.takeOver(undefined, (backend) => {
@@ -325,7 +325,7 @@ it('a survey adds two listings to the requests of five minutes', async () => {
   })
   listings = 0
   await site.writeSegments(SURVEY_MS / TICK_MS)
-  expect(listings).toBe(2)
+  expect(listings).toBe(SURVEY_MS / TICK_MS + 4)
 })
 
 it('times are unknown after a restart during an outage, and the failure is reported', async () => {

@@ -28,6 +28,7 @@ export class SchedulerHarness {
     const own = {
       identity: () => source.identity(),
       claimBackupAssignment: () => source.claimBackupAssignment(),
+      summarizeState: (timeoutMs: number) => source.summarizeState(timeoutMs),
       lastPurgeIndex: () => source.lastPurgeIndex(),
       copyLog: (index: number): Promise<LogCopy | 'compacted' | undefined> => source.copyLog(index),
       copyState: async (timeoutMs: number): Promise<StateCopy> => {

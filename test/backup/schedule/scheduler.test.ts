@@ -65,11 +65,14 @@ it('an emptied directory gets a new base backup immediately, and reports no back
   await timed.pass(MINUTE_MS)
   expect(await reached(archive)).toBe(3)
 
-  // The drive is mounted again, and its backups continue where they stopped.
+  // The drive is mounted again, but a base backup without a log cannot be compared with a later state.
+  source.copyState = copyState
   rmSync(folder, { recursive: true })
   renameSync(`${folder}.away`, folder)
   await timed.pass(MINUTE_MS)
-  expect(await basesOf(archive)).toEqual([1])
+  expect(timed.scheduler.status.logAgeMs).toBeNull()
+  for (let minute = 0; minute < 2; minute++) await timed.pass(MINUTE_MS)
+  expect(await basesOf(archive)).toEqual([1, 3])
   expect(await reached(archive)).toBe(3)
   expect(timed.scheduler.status).toMatchObject({ baseAgeMs: expect.any(Number), logAgeMs: expect.any(Number) })
 })

@@ -12,6 +12,7 @@ import type { BackupSource } from '../../../src/backup/schedule/scheduler.ts'
 import { recordHash, rowHash } from '../../../src/kv/digest.ts'
 import { initialMeta } from '../../../src/kv/index.ts'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
+import { hashToHex } from '../../../src/lib/hash.ts'
 import type { Logger, StateStorage } from '../../../src/node/ports.ts'
 import { StateCopies } from '../../../src/node/reads/state-copies.ts'
 import type { LogEntry } from '../../../src/raft/index.ts'
@@ -49,7 +50,9 @@ type Content = Readonly<Record<string, string>>
 
 export class TestSource implements BackupSource {
   readonly log: LogEntry[] = []
-  /** The contents after each entry. */
+  /** The digest after each entry. */
+  readonly digests: string[] = []
+  /** The contents after each write. */
   readonly model: { readonly revision: number; readonly atMs: number; readonly content: Content }[] = []
   /** The contents at each revision. */
   readonly contents = new Map<number, Content>([[1, {}]])
@@ -104,9 +107,7 @@ export class TestSource implements BackupSource {
       return { tag: { member: MEMBER, boot: 1, number: this.log.length * 100 + number }, body: body.finish() }
     })
     const data = encodeEntry({ clusterTimeMs: atMs, wallMs: this.wallMs?.(), groups })
-    const entry: LogEntry = { term: 1, index: this.log.length + 1, kind: 'normal', data }
-    this.log.push(entry)
-    await this.#replay.apply([entry])
+    await this.#append('normal', data)
     const content = { ...this.model.at(-1)?.content }
     for (const [key, value] of Object.entries(changes)) {
       if (value === undefined && !(key in content)) continue
@@ -115,6 +116,17 @@ export class TestSource implements BackupSource {
       this.contents.set(this.contents.size + 1, { ...content })
     }
     this.model.push({ revision: this.revision, atMs, content })
+  }
+
+  writeNoOp(): Promise<void> {
+    return this.#append('no-op', Buffer.alloc(0))
+  }
+
+  async #append(kind: LogEntry['kind'], data: Uint8Array): Promise<void> {
+    const entry: LogEntry = { term: 1, index: this.log.length + 1, kind, data }
+    this.log.push(entry)
+    await this.#replay.apply([entry])
+    this.digests.push(hashToHex(this.#states.current.meta.digest.live))
   }
 
   identity() {
@@ -127,6 +139,10 @@ export class TestSource implements BackupSource {
 
   copyState(timeoutMs: number) {
     return this.#copies.make(timeoutMs, this.clusterTimeMs)
+  }
+
+  summarizeState(timeoutMs: number) {
+    return this.#copies.summarize(timeoutMs)
   }
 
   lastPurgeIndex(): number {

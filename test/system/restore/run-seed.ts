@@ -87,6 +87,6 @@ export async function runSeed(seed: number, print?: (line: string) => void) {
   }
   if (!scenario.isLossy) await checker.checkRetention(first)
   for (let count = 0; count < FINAL_RESTORES; count++) await checker.checkRandomTarget(true)
-  expect([...world.cluster.failures.values()]).toEqual([])
+  expect([...world.cluster.failures.values(), ...world.errors]).toEqual([])
   return { hash: trace.hash, counts: checker.counts }
 }

@@ -33,6 +33,8 @@ export class World {
   readonly trace: Trace
   /** The wall-clock periods that the leaders have passed more than once. */
   readonly repeatedTimes: { readonly fromMs: number; readonly toMs: number }[] = []
+  /** What the schedulers have logged as errors. They do so only when they stop permanently. */
+  readonly errors: string[] = []
   /** Reads below this revision no longer return every value. */
   purgedRevision = 0
   readonly #schedulerClocks = new Map<string, ProcessClock>()
@@ -134,7 +136,7 @@ export class World {
     // Object names have random suffixes.
     const log = (_: unknown, message: string): void =>
       this.note(name, message.replaceAll(/\S+\/(base|log)-\S+/g, 'OBJECT'))
-    const logger: Logger = { debug() {}, info: log, warn: log, error: log }
+    const logger: Logger = { debug() {}, info: log, warn: log, error: (_, message) => void this.errors.push(message) }
     const dependencies = { release: '0.0.0', logger, clock, timeOfDay: () => this.#wallMsOf(name) }
     new BackupScheduler(this.#sourceOf(this.cluster.node(name)), archive, this.scenario.schedule, dependencies).start()
   }
@@ -142,7 +144,8 @@ export class World {
   #sourceOf(node: QuorateNode): BackupSource {
     return {
       identity: () => node.identity(),
-      claimBackupAssignment: () => node.claimBackupAssignment(),
+      claimBackupAssignment: (claim) => node.claimBackupAssignment(claim),
+      summarizeState: (timeoutMs) => node.summarizeState(timeoutMs),
       copyState: (timeoutMs) => node.copyState(timeoutMs),
       lastPurgeIndex: () => node.lastPurgeIndex(),
       copyLog: async (index) => {

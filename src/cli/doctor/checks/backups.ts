@@ -2,8 +2,19 @@
 import type { ClusterStatus } from '../../../client/index.ts'
 import { nameOf, note, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
-export const backups: DoctorCheck = ({ nodes, answering, cluster, nowMs }) =>
-  findingsOf(answering, nowMs).map((finding) => (isAnyUnreachable(nodes, cluster) ? downgradeToNote(finding) : finding))
+export const backups: DoctorCheck = ({ nodes, answering, cluster, nowMs }) => {
+  const conflict = answering.map(({ status }) => status?.backup?.conflict).find((found) => found !== undefined)
+  if (conflict !== undefined) return [conflictFinding('the scheduled backups', conflict)]
+  const findings = findingsOf(answering, nowMs)
+  return isAnyUnreachable(nodes, cluster) ? findings.map(downgradeToNote) : findings
+}
+
+export const conflictFinding = (subject: string, conflict: string): Finding =>
+  problem(
+    `${subject} have stopped`,
+    `the cluster was rolled back or cloned, and the existing backups have another history: ${conflict}`,
+    "restart the nodes with a new --backup-to; the old destination may hold another copy's data",
+  )
 
 const isAnyUnreachable = (nodes: readonly NodeReport[], cluster: ClusterStatus | undefined): boolean =>
   nodes.some(({ status }) => status === undefined) ||

@@ -2,7 +2,15 @@
 import { withoutShard } from '../../../api/stores.ts'
 import type { StoreStatus } from '../../../client/index.ts'
 import { note, problem, type DiagnosisInput, type DoctorCheck, type Finding } from '../check.ts'
-import { FIRST_BACKUP_SECONDS, GAP_SECONDS, gapFinding, latestOf, LOG_LATE_SECONDS, startOf } from './backups.ts'
+import {
+  conflictFinding,
+  FIRST_BACKUP_SECONDS,
+  GAP_SECONDS,
+  gapFinding,
+  latestOf,
+  LOG_LATE_SECONDS,
+  startOf,
+} from './backups.ts'
 
 export const stores: DoctorCheck = (view) => {
   const { catalog } = view
@@ -66,6 +74,7 @@ function backupGapOf({ name, backup }: StoreStatus): Finding[] {
 
 /** Stores inherit the backup settings, so the metrics of `main` give the interval. */
 function backupsOf({ name, backup, leader }: StoreStatus, { answering, nowMs }: DiagnosisInput): Finding[] {
+  if (backup?.conflict !== undefined) return [conflictFinding(`the backups of the store ${name}`, backup.conflict)]
   const intervalMs = latestOf(answering, 'quorate_backup_interval_seconds') * 1_000
   if (intervalMs === 0 || leader === null) return []
   const remedy = `check the logs of its nodes, and run quorate doctor --store ${name}`

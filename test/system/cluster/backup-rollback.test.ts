@@ -1,0 +1,116 @@
+// Follows "Rollbacks and clones" in docs/operations/backups.md on real nodes, and checks that an upgrade is neither.
+import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterEach, expect, it } from 'vitest'
+import { S3Backend } from '../../../src/backup/s3/s3-backend.ts'
+import { Archive } from '../../../src/backup/schedule/archive.ts'
+import { contentsOf } from '../../../src/cli/backup/archive-contents.ts'
+import { KEYS, MockS3, REGION } from '../../backup/schedule/mock-s3.ts'
+import { contentOf, temporaryDirectory } from '../../backup/schedule/test-source.ts'
+import { run } from '../../cli/data-harness.ts'
+import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
+import { isUpgradeTested, RELEASES, unpackRelease } from '../../support/releases.ts'
+
+let cluster
+afterEach(() => cluster.close())
+
+const onAll = (action) => Promise.all(cluster.nodes.map(action))
+const start = (backups) => onAll((node) => node.start(['--backup-to', backups]).ready())
+const stop = () => onAll((node) => node.stop('SIGKILL'))
+const conflicts = () => onAll((node) => until('it has a conflict', async () => (await node.status())?.backup?.conflict))
+
+const put = (value) =>
+  until('the write succeeds', async () => {
+    const { status, headers } = await cluster.nodes[0].http('PUT', '/v1/kv/owner', value)
+    return status < 300 && Number(headers['quorate-revision'])
+  })
+
+const archived = (backups, revision) =>
+  until('the write is archived', async () => {
+    const { clusters } = JSON.parse(String((await run(['backup', 'list', backups, '--json'])).stdout))
+    return clusters[0]?.end?.revision >= revision
+  })
+
+it('all nodes report the conflict, also after a restart, until they get a new destination', async () => {
+  const [old, fresh, work] = [temporaryDirectory(), temporaryDirectory(), temporaryDirectory()]
+  cluster = await RealCluster.create({ nodes: 3, flags: ['--backup-log-every', '1s'] })
+  await start(old)
+  await archived(old, await put('before'))
+  await stop()
+  for (const { dataDir, name } of cluster.nodes) cpSync(dataDir, join(work, name), { recursive: true })
+  await start(old)
+  await archived(old, await put('discarded'))
+  await stop()
+  for (const { dataDir, name } of cluster.nodes) {
+    rmSync(dataDir, { recursive: true })
+    cpSync(join(work, name), dataDir, { recursive: true })
+  }
+  const files = readdirSync(old, { recursive: true })
+
+  await start(old)
+  const proofs = await conflicts()
+  const revision = await put('after')
+  expect(readdirSync(old, { recursive: true })).toEqual(files)
+  const doctor = await run(['doctor', '--endpoints', cluster.urls.join()])
+  expect(doctor.exitCode).toBe(1)
+  expect(String(doctor.stdout)).toMatch(/backups have stopped.*--backup-to.*another\s+copy's\s+data/s)
+  for (const { text } of await onAll((node) => node.http('GET', '/metrics'))) {
+    // This is the condition of the alert QuorateBackupUnknown.
+    expect(text).toMatch(/^quorate_backup_last_success_timestamp_seconds\S* 0$/m)
+    expect(text).toMatch(/^quorate_backup_failing\S* 1$/m)
+  }
+
+  await onAll(({ dataDir }) => until('it is saved', () => existsSync(join(dataDir, 'groups/0/backup-conflict'))))
+  await stop()
+  // No node could find the proof again.
+  rmSync(join(old, readdirSync(old)[0]), { recursive: true })
+  await start(old)
+  expect(await conflicts()).toEqual(proofs)
+
+  for (const node of cluster.nodes) {
+    await node.stop('SIGTERM')
+    await node.start(['--backup-to', fresh]).ready()
+  }
+  await archived(fresh, revision)
+  expect(readdirSync(old)).toEqual([])
+  await run(['restore', fresh, '--data-dir', join(work, 'copy'), '--name=copy', '--copy'])
+  expect(await contentOf(join(work, 'copy'))).toEqual({ owner: 'after' })
+}, 300_000)
+
+// The first release has no scheduled backups, and the saved packages lack the process that writes to directories.
+it.each(RELEASES.slice(1).filter(isUpgradeTested))('the backups of release %s are continued', async (release) => {
+  const [url, { endpoint }] = ['s3://backups', await MockS3.start()]
+  const archive = new Archive(new S3Backend({ url, region: REGION, endpoint, keys: KEYS }), undefined)
+  const flags = [
+    '--backup-to',
+    url,
+    '--backup-region',
+    REGION,
+    '--backup-endpoint',
+    endpoint,
+    '--backup-log-every',
+    '1s',
+  ]
+  const env = {
+    AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
+    AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
+    AWS_SESSION_TOKEN: KEYS.sessionToken,
+  }
+  const putAndArchive = async (value) => {
+    const revision = await put(value)
+    return until('the write is archived', async () => {
+      const [name] = await archive.clusters()
+      const contents = name && (await contentsOf(archive, { cluster: name, store: 'main' }))
+      return contents?.end?.revision >= revision && contents
+    })
+  }
+  cluster = await RealCluster.create({ nodes: 1, bin: await unpackRelease(release, temporaryDirectory()), flags })
+  const [node] = cluster.nodes
+  await node.start([], env).ready()
+  await putAndArchive('in the base backup')
+  const { bases } = await putAndArchive('in the log')
+  await stop()
+  node.bin = BIN
+  await node.start([], env).ready()
+  expect(await putAndArchive('upgraded')).toMatchObject({ bases })
+})
