@@ -147,6 +147,16 @@ describe('the history', () => {
     await cluster.close()
   })
 
+  it('does not ask for an upgrade if the history is merely empty', async () => {
+    const cluster = await MemoryCluster.started(1, { isNew: true })
+    await cluster.advance(2_000)
+    expect(await ask(cluster, 'n1', 'revisionAt', WALL_MS - 1)).toMatchObject({ revision: 1 })
+    const { revision } = await cluster.must('n1', put('k', 'v'))
+    await cluster.must('n1', { op: 'compact', revision })
+    await expect(ask(cluster, 'n1', 'revisionAt', WALL_MS - 1)).rejects.toMatchObject({ code: 'COMPACTED' })
+    await cluster.close()
+  })
+
   describe('of all keys', () => {
     it('reads only as many large values as a page needs', async () => {
       const store = new FakeHistory()

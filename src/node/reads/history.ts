@@ -1,4 +1,5 @@
 // Reads the changes of a range, newest first, and finds the revision that was current at a wall-clock time.
+import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { isInRange } from '../../api/ranges.ts'
 import { writtenAtOrBefore } from '../../kv/history/revision-gaps.ts'
@@ -160,9 +161,10 @@ export async function revisionAt(store: StateStore, atMs: number): Promise<Revis
   const [found, next] = [await recordAt(Math.max(low, 1)), await recordAt(high)]
   const foundMs = found === undefined || found.at.revision > low ? undefined : found.origin?.atMs
   if (foundMs !== undefined && foundMs <= atMs) return { revision: low, atMs: foundMs }
-  if (compactRevision === 0 && low <= 1 && next?.origin !== undefined) return { revision: 1, atMs: undefined }
+  const isStamped = next === undefined ? store.meta.clusterVersion >= HISTORY_VERSION : next.origin !== undefined
+  if (compactRevision === 0 && low <= 1 && isStamped) return { revision: 1, atMs: undefined }
   if (retained.forgottenBelow < compactRevision) return await retainedRevisionAt(store, atMs)
-  throw unknownTime(next, compactRevision)
+  throw unknownTime(next, store.meta)
 }
 
 /**
@@ -175,7 +177,7 @@ async function retainedRevisionAt(store: StateStore, atMs: number): Promise<Revi
   const high = await firstAfter(atMs, { low: retained.forgottenBelow, high: compactRevision + 1 }, recordAt)
   const [found, next] = [await recordAt(high - 1), await recordAt(high)]
   const isKnown = found?.origin !== undefined && found.origin.atMs <= atMs && next !== undefined
-  if (!isKnown) throw unknownTime(next, compactRevision)
+  if (!isKnown) throw unknownTime(next, store.meta)
   return { revision: next.at.revision - 1, atMs: undefined }
 }
 
@@ -195,16 +197,21 @@ async function firstAfter(
   return high
 }
 
-function unknownTime(next: KeyRecord | undefined, compactRevision: Revision): QuorateError {
+function unknownTime(
+  next: KeyRecord | undefined,
+  { compactRevision, clusterVersion }: StateStore['meta'],
+): QuorateError {
   const since = next?.origin?.atMs
-  if (since === undefined)
+  if (since === undefined && clusterVersion < HISTORY_VERSION)
     return new QuorateError(
       'UPGRADE_PENDING',
       'No change has a timestamp yet. Timestamps are recorded once the cluster upgrade is finished: quorate upgrade finish',
     )
   return new QuorateError(
     'COMPACTED',
-    `Timestamped history begins at ${new Date(since).toISOString()}, revision ${next?.at.revision}.`,
+    since === undefined
+      ? 'The history does not reach back to that time. It begins with the next change, for example after a restore.'
+      : `Timestamped history begins at ${new Date(since).toISOString()}, revision ${next?.at.revision}.`,
     { details: { compactRevision } },
   )
 }
