@@ -49,6 +49,7 @@ export async function checkMembersDead(
   members: readonly FormerMember[],
   dead: readonly string[],
   remedy?: string,
+  copyFlags = '--copy',
 ): Promise<void> {
   const unknown = dead.filter((name) => !members.some((member) => member.name === name))
   if (unknown.length > 0)
@@ -58,12 +59,13 @@ export async function checkMembersDead(
   if (unnamed.length > 0)
     throw new ClusterRunningError(
       `${namesOf(unnamed)} of the original cluster cannot be reached. If they are permanently lost, confirm this with --dead ${members.map(({ name }) => name).join(',')}. ` +
-        'If they are only partitioned, wait for them to return',
+        'The restored cluster then stops them permanently if they ever connect. If they are only partitioned, wait for them to return. ' +
+        `For staging or a drill, pass ${copyFlags} instead. Never use a copy to replace the original, because both could accept writes`,
     )
 }
 
 const REMEDY =
-  'If it has a quorum, replace lost members with "quorate member replace" instead. Otherwise stop it first. To create an independent copy, or if another cluster now uses these addresses, use --copy'
+  'If it has a quorum, replace lost members with "quorate member replace" instead. Otherwise stop it first. For staging or a drill, or if another cluster now uses these addresses, use --copy'
 
 /**
  * Rejects if any member accepts a connection. A store's empty node does not count. It can neither vote nor serve

@@ -33,6 +33,18 @@ async function backupsWith(...pieces) {
   return { archive, folder: directory }
 }
 
+it('tells clusters apart by their members, and by the cluster that they replace', async () => {
+  const { archive, folder } = await backupsWith()
+  const members = [{ name: 'n1', peer: '10.0.0.1:7701' }]
+  const lostClusters = [{ clusterId: '00000000000000aa', members }]
+  await archive.writeBase({ ...preamble(20), clusterId: '00000000000000bb', members, lostClusters }, Readable.from([]))
+  expect(String((await run(['backup', 'list', folder])).stdout)).toContain(
+    'revision 20\nmembers: n1 (10.0.0.1:7701); replaces cluster 00000000000000aa\n',
+  )
+  const { clusters } = JSON.parse(String((await run(['backup', 'list', folder, '--json'])).stdout))
+  expect(clusters).toMatchObject([{ members: [] }, { members, replaces: '00000000000000aa' }])
+})
+
 it('warns about unreachable log segments', async () => {
   const { folder: directory } = await backupsWith(20, 40, 50)
   const gap = /up to \S+ and revision 50, cannot be restored: entries 21 to 30 are missing/

@@ -72,6 +72,16 @@ it('verify names each store and cluster, and list says which of several clusters
   expect((await run(['backup', 'list', place, '--store', 'events'])).stderr).toBe('')
 })
 
+it.each([
+  [[], 'pass --copy instead'],
+  [['--store', 'orders'], 'pass --from orders --copy without --store instead'],
+])('a restore with %j states what --dead does to an unreachable original, and offers a copy', async (flags, offer) => {
+  const { stderr } = await run(['restore', place, ...HERE, ...flags])
+  expect(stderr).toMatch(
+    new RegExp(`--dead .* stops them permanently .* staging or a drill, ${offer}. Never .* replace`),
+  )
+})
+
 it('verify checks all stores on request, and misses a shard', async () => {
   expect(await json('backup', 'verify', place, '--all-stores', '--quick')).toEqual({
     ok: true,

@@ -30,9 +30,13 @@ export async function contentsOf(archive: Archive, { cluster, store }: ArchivedC
   const log = newest && (await endOfLog(archive, cluster, newest.preamble, onDamage))
   for (const { name } of listed.filter((one) => !isComplete(one) && one.index > (log?.end.index ?? Infinity)))
     warnings.push(`later changes are in ${name}, which is incomplete or still being written`)
+  const latest = log?.end ?? (await archive.anyPreamble(cluster))
+  const replaces = latest?.lostClusters?.at(-1)?.clusterId
   return {
     cluster,
     store,
+    members: latest?.members ?? [],
+    ...(replaces !== undefined && { replaces }),
     bases: bases.map(({ name, bytes, preamble }) => {
       const { takenAtMs, revision, keys } = preamble
       return { name, takenAt: timeText(takenAtMs), revision, keys, bytes }

@@ -115,7 +115,7 @@ export async function list(io: DataIo, archive: Archive, options: ArchiveCommand
   for (const contents of clusters) {
     const { bases, gap, warnings = [] } = contents
     const rows = bases.map(({ takenAt, revision, keys, bytes }) => [takenAt, revision, keys, sizeText(bytes)])
-    const heading = coverageText(contents, hasStores(selection))
+    const heading = coverageText(contents, hasStores(selection)) + originText(contents)
     await write(io.stdout, heading + tableText(['TAKEN', 'REVISION', 'KEYS', 'SIZE'], rows))
     await printWarnings(io, gap === undefined ? warnings : [...warnings, gap])
   }
@@ -131,6 +131,12 @@ export function coverageText({ cluster, store, end }: ClusterContents, namesStor
   const coverage =
     end === undefined ? 'no complete backup yet' : `can be restored up to ${end.at}, revision ${end.revision}`
   return `${namesStore ? `store ${printable(store)}, ` : ''}cluster ${cluster}: ${coverage}\n`
+}
+
+/** Operators know their clusters by names and addresses, not by ids. */
+function originText({ members, replaces }: ClusterContents): string {
+  const names = members.map(({ name, peer }) => `${name} (${peer})`).join(', ') || 'unknown'
+  return `${printable(`members: ${names}${replaces === undefined ? '' : `; replaces cluster ${replaces}`}`)}\n`
 }
 
 const lastBaseTime = ({ bases }: ClusterContents): string => bases.at(-1)?.takenAt ?? ''

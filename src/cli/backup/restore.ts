@@ -198,7 +198,9 @@ async function asSuccessorOf(
   const isMachine = (name: string): boolean => store === MAIN_STORE || machines.some((machine) => machine.name === name)
   const dead = parseNames(options.dead).map((name) => (isMachine(name) ? name : machineOfMember(store, name)))
   const remedy = `To stop the store ${targetStore(options)} and discard its later writes, pass --replace${dead.length > 0 ? ' instead of --dead' : ''}`
-  await checkMembersDead(machines, dead, destination.isStore === true ? remedy : undefined)
+  if (destination.isStore === true)
+    await checkMembersDead(machines, dead, remedy, `--from ${store} --copy without --store`)
+  else await checkMembersDead(machines, dead)
   return { ...destination, lostClusters: lostClustersOf(origin) }
 }
 
