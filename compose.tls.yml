@@ -1,7 +1,8 @@
 # Enables HTTPS on the HTTP ports of docker-compose.yml. The directory tls must contain cert.pem, key.pem and ca.pem.
-# Restart one node at a time to avoid downtime:
-#   for node in n1 n2 n3; do docker compose -f docker-compose.yml -f compose.tls.yml up -d --no-deps --wait $node; done
-# To disable plain HTTP later, repeat this with QUORATE_TLS=require.
+# Add COMPOSE_FILE=docker-compose.yml:compose.tls.yml to .env (with ; on Windows), so that every command uses this file.
+# Then restart one node at a time to avoid downtime:
+#   for node in n1 n2 n3; do docker compose up -d --no-deps --wait $node; done
+# To disable plain HTTP later, add QUORATE_TLS=require to .env, and repeat this.
 
 x-environment: &environment
   QUORATE_TLS_CERT: /tls/cert.pem

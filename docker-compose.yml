@@ -1,7 +1,4 @@
 # Start three nodes:   docker compose up --build -d
-# Start or grow to five:   docker compose --profile five up --build -d
-# Shrink to three:   docker compose exec n1 quorate member remove n4 n5 && docker compose --profile five rm --stop --force n4 n5
-# Start without port 8000:   docker compose --env-file compose.no-8000.env up --build -d
 # Stop:   docker compose --profile five down
 # Stop, and delete all data:   docker compose --profile five down --volumes
 # Without the profile, down keeps n4 and n5, which would later stop the nodes of a new cluster.
@@ -10,8 +7,10 @@
 # and so on, and the nodes report these addresses to them instead of the advertised loopback addresses.
 # The first three stores (quorate store create) use these ports plus 100, 200 and 300. Add a mapping for each further store.
 #
-# The default peer secret is public, and any node that knows it can join. Except for a trial, set QUORATE_PEER_SECRET to a
-# random string (openssl rand -hex 32).
+# Keep all settings in the file .env, so that every command uses them (see docs/operations/containers.md):
+#   QUORATE_PEER_SECRET=...   from "openssl rand -hex 32". The default is public, and any node that knows it can join
+#   COMPOSE_PROFILES=five     starts five nodes, or grows to five
+#   HOST_PORT_8000=           leaves port 8000 to another program
 
 x-node: &node
   # The services share no image name, because newer Compose versions build in parallel and fail if two export the same tag.

@@ -27,6 +27,9 @@ export const peerSecrets = (config: {
 const CHARACTERS_ADVISED = 16
 const CHARACTERS_MAX = 1_024
 
+/** The default of docker-compose.yml. */
+const PUBLIC_SECRET = 'change-me-this-default-is-public'
+
 const VARIABLE = 'QUORATE_PEER_SECRET'
 const FILE_VARIABLE = 'QUORATE_PEER_SECRET_FILE'
 
@@ -100,6 +103,11 @@ function checked(secret: string, source: string): PeerSecret {
           `${source}: the secret has fewer than ${CHARACTERS_ADVISED} characters; generate a longer one with: openssl rand -hex 32`,
         ]
       : []
+  if (secret === PUBLIC_SECRET)
+    warnings.push(
+      `${source}: the secret is the public default of the Compose file, so anyone who can reach the peer port can join. ` +
+        `Generate one with "openssl rand -hex 32", and set ${VARIABLE} in .env`,
+    )
   return { secret, isGiven: true, problems: [], warnings }
 }
 

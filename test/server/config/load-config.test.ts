@@ -1,5 +1,5 @@
 // Tests configuration sources, their precedence, and invalid input.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -294,6 +294,17 @@ describe('the peer secret', () => {
     const { warnings } = load(EXPOSED, { QUORATE_PEER_SECRET: 'hunter2' })
     expect(warnings).toEqual([expect.stringMatching(/^QUORATE_PEER_SECRET: the secret has fewer than 16 characters/)])
     expect(warnings.join()).not.toContain('hunter2')
+  })
+
+  it('causes a warning if it is the default of the Compose file, wherever it comes from', () => {
+    const compose = readFileSync(new URL('../../../docker-compose.yml', import.meta.url), 'utf8')
+    const secret = /QUORATE_PEER_SECRET:-([^}]+)/.exec(compose)[1]
+    for (const env of [
+      { QUORATE_PEER_SECRET: secret },
+      { QUORATE_PEER_SECRET_FILE: secretFile(secret) },
+      { QUORATE_PEER_SECRET: SECRET, QUORATE_OTHER_PEER_SECRET_FILE: secretFile(secret) },
+    ])
+      expect(load(EXPOSED, env).warnings).toEqual([expect.stringContaining('the secret is the public default')])
   })
 
   it('is not set by an empty variable, which Compose substitutes for a missing one', () => {

@@ -1,6 +1,6 @@
 // Checks, without running them, that commands name existing subcommands, flags, scripts and files.
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
 import { buildProgram } from '../../../src/cli/main.ts'
 import { ConfigError, loadConfig } from '../../../src/server/config/index.ts'
@@ -84,11 +84,12 @@ function checkNpm([command = '', script = '']: readonly string[]): readonly stri
   return isOwn && scripts[name] === undefined ? [`package.json has no script ${name}`] : []
 }
 
-/** Checks that the files and service profiles exist. */
+/** Checks that the service profiles exist, and that the command keeps the user's settings. */
 function checkCompose(words: readonly string[]): readonly string[] {
   return words.flatMap((word, at) => {
     const value = words[at + 1] ?? ''
-    if (word === '--env-file' && !existsSync(new URL(value, ROOT))) return [`there is no file ${value}`]
+    if (word === '--env-file' || (word === '-f' && value.endsWith('.yml')))
+      return [`${word} replaces the settings in .env`]
     if (word === '--profile' && !read('docker-compose.yml').includes(`profiles: ["${value}"]`))
       return [`docker-compose.yml has no profile ${value}`]
     return []
