@@ -24,13 +24,13 @@ jobs:
     needs: check
     uses: ./.github/workflows/test.yml
 
-  evidence:
+  all:
     needs: check
-    uses: ./.github/workflows/evidence.yml
+    uses: ./.github/workflows/all.yml
 
   # The build runs the code of many dependencies, so it is a separate job without permission to publish.
   pack:
-    needs: [test, evidence]
+    needs: [test, all]
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v7
@@ -75,7 +75,7 @@ jobs:
         run: npm publish --provenance --access public ./*"$PACKAGE-${GITHUB_REF_NAME#v}.tgz"
 
   image:
-    needs: [test, evidence]
+    needs: [test, all]
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v7

@@ -1,4 +1,4 @@
-# Runs the quick tests on every supported Node.js version and system, all tests on one of them, and the Compose trial.
+# Runs the quick tests on every supported Node.js version and system, .ci/run on one of them, and the Compose trial.
 name: Test
 on:
   push:
@@ -44,14 +44,9 @@ jobs:
       - run: node scripts/ci/tour.mjs
       - run: npm test
 
-  all:
-    strategy:
-      fail-fast: false
-      matrix:
-        # All parts of .ci/run.
-        part: [quick, unit, mutations, simulation, clusters, stores]
+  ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
@@ -61,10 +56,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - name: Let strace attach to running nodes
         run: sudo sysctl kernel.yama.ptrace_scope=0
-      - run: .ci/run ${{ matrix.part }}
-        env:
-          # A release runs every mutation and upgrade. Other commits run a rotating share.
-          QUORATE_SHARD: ${{ github.ref_type == 'tag' && '1/1' || '' }}
+      - run: .ci/run
 
   compose:
     runs-on: ubuntu-latest

@@ -1,6 +1,6 @@
 // Prints the summary of .ci/run: the time of each group, the twenty slowest files, the failures, and
 // `N passed, N failed` as the last line. A test that ran in two groups counts once. Exits with an error if any group or
-// test failed, or if no test ran.
+// test failed, or if nothing ran.
 //
 // Usage: node scripts/ci/count-tests.mjs RESULTS_FILE GROUPS_FILE
 // Each line of GROUPS_FILE has an exit code; the elapsed, user and system time in seconds; and a name.
@@ -45,8 +45,10 @@ for (const { file: name, failed: tests, reasons = [] } of lines)
 
 for (const name of failedGroups) process.stdout.write(`FAILED group: ${name}\n`)
 
-const failures = failed.size || (passed.size === 0 || failedGroups.length > 0 ? 1 : 0)
-process.stdout.write(`${passed.size} passed, ${failures} failed\n`)
+// Some parts consist only of scripts, so their groups count instead.
+const passes = lines.length > 0 ? passed.size : groups.length - failedGroups.length
+const failures = failed.size || (passes === 0 || failedGroups.length > 0 ? 1 : 0)
+process.stdout.write(`${passes} passed, ${failures} failed\n`)
 process.exitCode = failures === 0 ? 0 : 1
 
 function indented(reasons) {

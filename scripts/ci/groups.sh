@@ -1,6 +1,5 @@
-# Sourced by .ci/run and evidence.sh: selects the parts to run, installs the programs that tests need, and records the
-# result and time of each group. The caller sets `parts` to the names of its parts, and may name further programs in
-# `debian_programs`.
+# Sourced by .ci/run: selects the parts to run, installs the programs that tests need, and records the result and time
+# of each group. The caller sets `parts` to the names of its parts.
 
 image_node=24
 programs=${XDG_CACHE_HOME:-$HOME/.cache}/quorate-test-programs
@@ -8,14 +7,16 @@ wanted=${*:-$parts}
 
 for part in $wanted; do
   [[ " $parts " != *" $part "* ]] || continue
-  printf 'Usage: %s [PART...]\nRuns all parts by default: %s\n' "$0" "$parts" >&2
+  printf 'Usage: %s [--all] [PART...]\nRuns all parts by default: %s\n' "$0" "$parts" >&2
   [[ $part == --help || $part == -h ]] && exit 0
   exit 2
 done
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-export TEST_REQUIRE_PROGRAMS=1
+# The tests write their results there, and fail instead of skipping if a program is missing.
+export QUORATE_CI=$work
+touch "$work/results"
 
 is_wanted() { [[ " $wanted " == *" $1 "* ]]; }
 node_major() { node --print 'process.versions.node.split(".")[0]'; }
@@ -34,7 +35,7 @@ finish_background() {
 }
 
 # If a program cannot be installed, only the tests that need it fail.
-scripts/ci/install-programs.sh "$programs" ${debian_programs:-} || echo "Not all programs could be installed." >&2
+scripts/ci/install-programs.sh "$programs" $wanted || echo "Not all programs could be installed." >&2
 PATH=$PATH:$programs/bin
 
 installed_node=$(node_major)

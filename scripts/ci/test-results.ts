@@ -7,12 +7,9 @@ const REASON_MAX = 600
 
 export class Results implements Reporter {
   readonly #path: string
-  readonly #suffix: string
 
-  /** A label is added to each file name, so that a repeated run of the same tests counts separately. */
-  constructor(path: string, label?: string) {
+  constructor(path: string) {
     this.#path = path
-    this.#suffix = label === undefined ? '' : ` (${label})`
   }
 
   onTestModuleEnd(module: TestModule): void {
@@ -24,7 +21,7 @@ export class Results implements Reporter {
   }
 
   #note(line: { readonly file: string; readonly failed: readonly string[] }): void {
-    appendFileSync(this.#path, `${JSON.stringify({ ...line, file: line.file + this.#suffix })}\n`)
+    appendFileSync(this.#path, `${JSON.stringify(line)}\n`)
   }
 }
 

@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Prng } from '../../src/lib/prng.ts'
 import { BIN, RealCluster } from '../../test/support/real-cluster.ts'
-import { unpackRelease } from '../../test/support/releases.ts'
+import { LAST_RELEASE, unpackRelease } from '../../test/support/releases.ts'
 import { pauseFor } from '../../test/support/scale.ts'
 import { WriteLoad } from '../../test/support/write-load.ts'
 import { parseCommandLine } from '../command-line.ts'
 
-const HELP = `npx tsx scripts/release/try-rollback.ts [--moments 50] [--seed 1] [--release 0.1.0]
+const HELP = `npx tsx scripts/release/try-rollback.ts [--moments 50] [--seed 1] [--release ${LAST_RELEASE}]
 
 Rolls members back to an older release at random times under load; --moments sets the number of rollbacks.
 Exits with 1 if a member fails to start or an acknowledged write is lost.
@@ -19,7 +19,7 @@ const values = parseCommandLine(HELP, {
   options: {
     moments: { type: 'string', default: '50' },
     seed: { type: 'string', default: '1' },
-    release: { type: 'string', default: '0.1.0' },
+    release: { type: 'string', default: LAST_RELEASE },
     help: { type: 'boolean', default: false },
   },
 })

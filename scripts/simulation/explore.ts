@@ -19,9 +19,9 @@ if (!/^[1-9]\d{0,8}$/.test(values.states)) {
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const vitest = fileURLToPath(new URL('../../node_modules/vitest/vitest.mjs', import.meta.url))
 const options = `${env['NODE_OPTIONS'] ?? ''} --max-old-space-size=6000`
-const child = spawn(execPath, [vitest, 'run', '--project', 'exploration'], {
+const child = spawn(execPath, [vitest, 'run', 'test/raft/exploration'], {
   cwd: root,
-  env: { ...env, EXPLORE_STATES: values.states, NODE_OPTIONS: options },
+  env: { ...env, CASES: values.states, NODE_OPTIONS: options },
   stdio: 'inherit',
 })
 child.on('exit', (code) => exit(code ?? 1))

@@ -7,6 +7,7 @@ import { Client, TransportError } from '../../src/client/index.ts'
 import { SESSION } from '../../src/client/sessions/session.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { testCluster } from '../../src/testing/index.ts'
+import { rotating } from '../support/cases.ts'
 import { seedsOr } from '../support/seed.ts'
 
 /** src/client/README.md says why each of these is harmless. */
@@ -73,7 +74,7 @@ async function open(seed, options = {}) {
 
 const NOTHING = [0, undefined, undefined]
 
-test.each(seedsOr(12))('nothing that was released returns (seed %i)', async (seed) => {
+test.each(rotating(seedsOr(12)))('nothing that was released returns (seed %i)', async (seed) => {
   const prng = new Prng(`late duplicates ${seed}`)
   await using world = await open(seed)
   const { cluster, client, network, deliver, settle } = world

@@ -1,6 +1,7 @@
 // Background renewals share requests and log entries, and are spread over the nodes, without weakening leases.
 import { expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
+import { rotating } from '../support/cases.ts'
 import { seedsOr } from '../support/seed.ts'
 import { ENDPOINTS, slowWorld } from './slow-world.ts'
 
@@ -106,38 +107,41 @@ test('a registration survives the loss of its lease on nodes that do not report 
   expect([(await read()).text(), registration.isRegistered]).toEqual(['here', true])
 })
 
-test.each(seedsOr(5))('each lease is renewed within a third of its TTL until it is revoked, seed %i', async (seed) => {
-  const { world, renewedAt, grant } = await open(`renewals ${seed}`)
-  const prng = new Prng(`leases ${seed}`)
-  const clients = [world.client(), world.client(), world.client()]
-  const leases = await grant(
-    40,
-    () => prng.pick(clients),
-    () => prng.pick([900, 3_000, 10_000, 15_000, 20_000, 45_000]),
-  )
-  const ended = new Set()
-  for (let step = 0; step < 20; step++) {
-    await world.pass(prng.between(50, 3_000))
-    const lease = prng.pick(leases)
-    ended.add(lease)
-    await world.settle(
-      prng.below(2) === 0
-        ? lease.revoke()
-        : prng
-            .pick(clients)
-            .revokeLease(lease.id)
-            .catch(() => {}),
+test.each(rotating(seedsOr(5)))(
+  'each lease is renewed within a third of its TTL until it is revoked, seed %i',
+  async (seed) => {
+    const { world, renewedAt, grant } = await open(`renewals ${seed}`)
+    const prng = new Prng(`leases ${seed}`)
+    const clients = [world.client(), world.client(), world.client()]
+    const leases = await grant(
+      40,
+      () => prng.pick(clients),
+      () => prng.pick([900, 3_000, 10_000, 15_000, 20_000, 45_000]),
     )
-  }
-  await world.pass(16_000)
-  expect(leases.map(({ signal }) => signal.aborted)).toEqual(leases.map((lease) => ended.has(lease)))
-  for (const { id, ttlMs } of leases) {
-    const times = renewedAt.get(id)
-    const gaps = times.slice(1).map((atMs, at) => atMs - times[at])
-    // The world advances in steps of 50 ms.
-    expect(Math.max(0, ...gaps)).toBeLessThanOrEqual(ttlMs / 3 + 150)
-  }
-})
+    const ended = new Set()
+    for (let step = 0; step < 20; step++) {
+      await world.pass(prng.between(50, 3_000))
+      const lease = prng.pick(leases)
+      ended.add(lease)
+      await world.settle(
+        prng.below(2) === 0
+          ? lease.revoke()
+          : prng
+              .pick(clients)
+              .revokeLease(lease.id)
+              .catch(() => {}),
+      )
+    }
+    await world.pass(16_000)
+    expect(leases.map(({ signal }) => signal.aborted)).toEqual(leases.map((lease) => ended.has(lease)))
+    for (const { id, ttlMs } of leases) {
+      const times = renewedAt.get(id)
+      const gaps = times.slice(1).map((atMs, at) => atMs - times[at])
+      // The world advances in steps of 50 ms.
+      expect(Math.max(0, ...gaps)).toBeLessThanOrEqual(ttlMs / 3 + 150)
+    }
+  },
+)
 
 test('streams that break together reconnect at different times', async () => {
   const world = await slowWorld()

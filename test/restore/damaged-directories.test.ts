@@ -20,6 +20,7 @@ import { run } from '../cli/data-harness.ts'
 import { silent } from '../storage/support.ts'
 import { claimBlock } from '../support/real-cluster.ts'
 import { recoverFrom, SMALL_FILES } from '../support/recovery.ts'
+import { rotating } from '../support/cases.ts'
 import { seedsOr } from '../support/seed.ts'
 import { changeMeta, changePointer, compactLog, withDatabase } from '../support/state-files.ts'
 
@@ -306,7 +307,7 @@ const DAMAGES = {
   remove,
 }
 
-it.each(seedsOr(6))('random damage yields all data or none (SEED=%i)', async (seed) => {
+it.each(rotating(seedsOr(6)))('random damage yields all data or none (SEED=%i)', async (seed) => {
   const prng = new Prng(`damaged directories ${seed}`)
   // Most of a log segment is unused, and so are LevelDB's reports.
   const files = filesIn(join(source, 'groups')).filter((path) => !/LOG(\.old)?$/.test(path) && usedBytes(path) > 0)

@@ -52,3 +52,8 @@ test('a run without tests has failed, and so has one whose checks fail', () => {
   const { lines, status } = count([quick], 1, 0)
   expect([lines.slice(-2), status]).toEqual([['FAILED group: group 1', '4 passed, 1 failed'], 1])
 })
+
+test('a part that runs only scripts counts its groups', () => {
+  const { lines, status } = count([], 0, 0)
+  expect([lines.at(-1), status]).toEqual(['2 passed, 0 failed', 0])
+})

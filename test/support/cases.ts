@@ -1,15 +1,17 @@
-// Selects the cases of a long suite. `npm run test:all` runs all of them.
+// Selects the cases of a long suite by vitest's mode: `quick` for `npm test`, and `share-1` to `share-4` for what
+// .ci/run adds to that. Any other mode runs all cases.
 import { env } from 'node:process'
 
-/** QUORATE_SHARD=2/3 selects the second third of the cases. .ci/run chooses the shard by the commit hash. */
-export function shardOf<T>(cases: readonly T[], shard = env['QUORATE_SHARD'] ?? '1/1'): T[] {
-  const [part = 0, parts = 0] = shard.split('/').map(Number)
-  if (!(part >= 1 && part <= parts)) throw new Error(`QUORATE_SHARD must be a fraction such as 2/3, not ${shard}`)
-  return cases.filter((_, at) => at % parts === part - 1)
-}
+const SHARES = 4
 
-/** `npm test` runs the quick cases, and .ci/run then runs the remaining ones. */
-export function isWanted(isQuick: boolean, mode = env['QUORATE_TESTS']): boolean {
-  if (mode === 'quick') return isQuick
-  return mode !== 'rest' || !isQuick
+/** False in `npm test` and in an ordinary run of .ci/run. */
+export const runsAllCases = (mode = env['MODE'] ?? ''): boolean => !/^(?:quick|share-\d+)$/.test(mode)
+
+/** `npm test` runs the first `quick` cases. Each of the others belongs to one share. */
+export function rotating<T>(cases: readonly T[], quick = 0, mode = env['MODE'] ?? ''): readonly T[] {
+  if (runsAllCases(mode)) return cases
+  if (mode === 'quick') return cases.slice(0, Math.max(1, quick))
+  const share = Number(mode.slice('share-'.length))
+  if (share < 1 || share > SHARES) throw new Error(`the mode must be from share-1 to share-${SHARES}, not ${mode}`)
+  return cases.slice(quick).filter((_, at) => at % SHARES === share - 1)
 }

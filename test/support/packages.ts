@@ -9,11 +9,11 @@ import { VERSION } from '../../src/version.ts'
 const run = promisify(execFile)
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Writes the tarballs to a directory, and returns their paths. QUORATE_PACKAGES names tarballs that are ready. */
+/** Writes the tarballs to a directory, and returns their paths. .ci/run has packed them already. */
 export async function pack(directory: string): Promise<{ server: string; client: string }> {
-  const packed = process.env['QUORATE_PACKAGES']
-  if (packed === undefined) await run(process.execPath, ['scripts/build/packages.mjs', directory], { cwd: ROOT })
-  else await cp(packed, directory, { recursive: true })
+  const ci = process.env['QUORATE_CI']
+  if (ci === undefined) await run(process.execPath, ['scripts/build/packages.mjs', directory], { cwd: ROOT })
+  else await cp(join(ci, 'packages'), directory, { recursive: true })
   const pathOf = (name: string): string => join(directory, `${name}-${VERSION}.tgz`)
   return { server: pathOf('quorate'), client: pathOf('quorate-client') }
 }

@@ -8,6 +8,6 @@ export function programFor(context: Pick<TestContext, 'skip'>, name: string): st
   const directories = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin']
   const path = directories.map((directory) => join(directory, name)).find((candidate) => existsSync(candidate))
   if (path !== undefined) return path
-  if (process.env['TEST_REQUIRE_PROGRAMS'] === '1') throw new Error(`${name} is not installed`)
+  if (process.env['QUORATE_CI'] !== undefined) throw new Error(`${name} is not installed`)
   return context.skip(`${name} is not installed`)
 }

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { request } from 'undici'
 import { HISTORY_VERSION } from '../../src/api/cluster-version.ts'
-import { shardOf } from './cases.ts'
+import { runsAllCases } from './cases.ts'
 import type { ClusterOptions } from './real-cluster.ts'
 
 export const run = promisify(execFile)
@@ -23,9 +23,7 @@ export const RELEASES = readdirSync(FIXTURES)
 export const LAST_RELEASE = RELEASES.at(-1)!
 
 /** Whether this run tests a rolling upgrade from the release. The data of every release is always tested. */
-export const isUpgradeTested = (release: string): boolean =>
-  release === LAST_RELEASE ||
-  (process.env['QUORATE_TESTS'] !== 'core' && shardOf(RELEASES.slice(0, -1)).includes(release))
+export const isUpgradeTested = (release: string): boolean => release === LAST_RELEASE || runsAllCases()
 
 /**
  * The settings with which the directories were written and must be opened. The cluster token lets a member change its

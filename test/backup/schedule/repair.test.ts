@@ -8,6 +8,7 @@ import { DirectoryBackend } from '../../../src/backup/schedule/directory-backend
 import { Prng } from '../../../src/lib/prng.ts'
 import { planRestore } from '../../../src/restore/restore-plan.ts'
 import { run } from '../../cli/data-harness.ts'
+import { rotating } from '../../support/cases.ts'
 import { seedsOr } from '../../support/seed.ts'
 import { DAY_MS, HOUR_MS, MINUTE_MS, SchedulerHarness } from './scheduler-harness.ts'
 import { contentOf, temporaryDirectory, TestSource } from './test-source.ts'
@@ -207,27 +208,30 @@ describe('a lost object', () => {
     expect(counts).toEqual([6, 1, 1])
   })
 
-  it.each(seedsOr(6))('seed %i: verify agrees with a restore, and the scheduler repairs every loss', async (seed) => {
-    const prng = new Prng(`lost objects ${seed}`)
-    const site = await Site.open(2)
-    for (let round = 0; round < 3; round++) {
-      if (prng.chance(4, 10)) await site.timed.pass(DAY_MS)
-      await site.writeSegments(1 + prng.below(3))
-      // Only the running cluster can know that the last segment is lost.
-      const last = site.objects(/log-/).at(-1)
-      site.lose(prng.pick(site.objects().filter((name) => name !== last)))
-      if (prng.chance(6, 10)) site.compact()
-      const { exitCode, missing } = await site.verify('--quick')
-      const isRestorable = (await site.restore())?.a === site.content.a
-      expect(missing === undefined).toBe(isRestorable)
-      if (!isRestorable) expect(exitCode).toBe(1)
-      if (prng.chance(3, 10)) await site.takeOver()
-      await site.timed.pass(SURVEY_MS)
-      await site.timed.pass(TICK_MS)
-      expect(await site.verify('--quick')).toMatchObject({ exitCode: 0 })
-      expect(await site.restore()).toEqual(site.content)
-    }
-  })
+  it.each(rotating(seedsOr(6)))(
+    'seed %i: verify agrees with a restore, and the scheduler repairs every loss',
+    async (seed) => {
+      const prng = new Prng(`lost objects ${seed}`)
+      const site = await Site.open(2)
+      for (let round = 0; round < 3; round++) {
+        if (prng.chance(4, 10)) await site.timed.pass(DAY_MS)
+        await site.writeSegments(1 + prng.below(3))
+        // Only the running cluster can know that the last segment is lost.
+        const last = site.objects(/log-/).at(-1)
+        site.lose(prng.pick(site.objects().filter((name) => name !== last)))
+        if (prng.chance(6, 10)) site.compact()
+        const { exitCode, missing } = await site.verify('--quick')
+        const isRestorable = (await site.restore())?.a === site.content.a
+        expect(missing === undefined).toBe(isRestorable)
+        if (!isRestorable) expect(exitCode).toBe(1)
+        if (prng.chance(3, 10)) await site.takeOver()
+        await site.timed.pass(SURVEY_MS)
+        await site.timed.pass(TICK_MS)
+        expect(await site.verify('--quick')).toMatchObject({ exitCode: 0 })
+        expect(await site.restore()).toEqual(site.content)
+      }
+    },
+  )
 })
 
 describe('a damaged object that the newest state needs', () => {
@@ -402,7 +406,7 @@ describe('a change of the key', () => {
     expect(await site.restore(...keyFlags('new'))).toEqual(site.content)
   })
 
-  it.each(seedsOr(6))('seed %i: after any sequence of keys, the last one suffices', async (seed) => {
+  it.each(rotating(seedsOr(6)))('seed %i: after any sequence of keys, the last one suffices', async (seed) => {
     const prng = new Prng(`keys ${seed}`)
     const pick = () => prng.pick(['old', 'new', undefined])
     const site = await Site.open(1, pick())

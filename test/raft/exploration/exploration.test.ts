@@ -1,12 +1,12 @@
 // Explores every schedule of three nodes within small bounds. No state may violate thesis figure 3.2 or lose a
-// committed entry. EXPLORE_STATES=n sets the number of states (npm run explore -- --states 1000000).
+// committed entry. CASES=n sets the number of states (npm run explore -- --states 1000000).
 import { env, stdout } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Explorer } from './explorer.ts'
 import { SCOPES } from './scopes.ts'
 
-const statesMax = Number(env['EXPLORE_STATES'] ?? 130_000)
-const isReporting = env['EXPLORE_STATES'] !== undefined
+const statesMax = Number(env['CASES'] ?? 130_000)
+const isReporting = env['CASES'] !== undefined
 
 describe('state exploration', () => {
   let found = 0

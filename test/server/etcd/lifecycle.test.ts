@@ -1,6 +1,6 @@
 // The lifecycle fuzzer: connections of every protocol are interrupted at random stages, and the node must neither throw
 // nor log an error. To run a campaign:
-//   FUZZ_CASES=1000000 SEED=2 npx vitest run test/server/etcd/lifecycle.test.ts
+//   CASES=1000000 SEED=2 npx vitest run test/server/etcd/lifecycle.test.ts
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { env } from 'node:process'
@@ -11,7 +11,7 @@ import { SEED } from '../../support/seed.ts'
 import { bytes, openNode } from './harness.ts'
 import { randomScript, type Script } from './lifecycle-cases.ts'
 
-const CASES = Number(env['FUZZ_CASES'] ?? 3_000)
+const CASES = Number(env['CASES'] ?? 3_000)
 const CONCURRENCY = 8
 const ERROR_LEVEL = 50
 

@@ -254,16 +254,17 @@ describe('an invalid HTTP request', () => {
     expectProblem(await ask('PUT /v1/kv/a', ['Expect: miracles'], 'x'), 417, 'EXPECTATION_FAILED')
   })
 
-  it('gets no response while an earlier request is pending, whose outcome is unknown', async () => {
-    const { connect, node } = await listenApp()
+  it('gets its error only after the response to an earlier request', async () => {
+    const { app, connect, node } = await listenApp()
     node.isHolding = true
     const connection = await connect()
     connection.send(`PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${VIA_NODE}Content-Length: 1\r\n\r\nx`)
     await eventually(() => node.held).toBe(1)
     connection.send('nonsense\r\n\r\n')
-    expect((await connection.closed()).toString()).toBe('')
+    await new Promise((resolve) => app.server.server.once('clientError', resolve))
     node.release()
-    await eventually(() => node.keys()).toEqual(['a'])
+    expect([(await connection.answer()).status, (await connection.answer()).status]).toEqual([201, 400])
+    await connection.closed()
   })
 })
 

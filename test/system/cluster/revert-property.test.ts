@@ -7,7 +7,7 @@ import { run } from '../../cli/data-harness.ts'
 import { LOCAL, RealCluster, until } from '../../support/real-cluster.ts'
 import { SEED } from '../../support/seed.ts'
 
-const ROUNDS = Number(process.env['ROUNDS'] ?? 24)
+const ROUNDS = Number(process.env['CASES'] ?? 24)
 const DEFAULTS = { mail: { from: 0, smtp: { port: 0, tries: 0 } }, limit: 0 }
 
 let cluster, client, url

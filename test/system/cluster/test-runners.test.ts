@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { programFor } from '../../support/programs.ts'
+import { IS_FULL } from '../../support/scale.ts'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -45,8 +46,8 @@ const VITEST = {
 // vitest would otherwise transform the linked package, unlike an installed one.
 const VITEST_CONFIG = String.raw`export default { test: { server: { deps: { external: [/\/dist\/bundle\//] } } } }`
 
-/** scripts/ci/evidence.sh names the newest releases instead. */
-const RUNNERS = (process.env['QUORATE_TEST_RUNNERS'] ?? 'jest-29 jest-30 vitest-3 vitest-5').split(' ')
+/** .ci/run --all also installs the newest releases. */
+const RUNNERS = IS_FULL ? ['jest-latest', 'vitest-latest'] : ['jest-29', 'jest-30', 'vitest-3', 'vitest-5']
 
 test.for(RUNNERS)('advance moves the timers of %s', async (name, context) => {
   context.skip(name === 'vitest-5' && process.versions.node.startsWith('20.'), 'vitest 5 needs Node.js 22')

@@ -2,8 +2,7 @@
 // part or a torn prefix of the unsynced data. The node then restarts, and every client guarantee is checked. For a
 // sample of operations, power fails again during recovery.
 //
-// SWEEP_STRIDE=n covers every nth operation, SWEEP_AT=n only operation n, and SEED=n
-// changes the random parts.
+// SWEEP_AT=n covers only operation n, and SEED=n changes the random parts.
 import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
@@ -151,9 +150,7 @@ function crashesAt(at: number): [string, Crash][] {
 function chosen(operations: number): readonly number[] {
   const only = env['SWEEP_AT']
   if (only !== undefined) return [Number(only)]
-  const stride = Number(env['SWEEP_STRIDE'] ?? 1)
-  const all = Array.from({ length: operations }, (_, at) => at + 1)
-  return all.filter((at) => (at - 1) % stride === 0)
+  return Array.from({ length: operations }, (_, at) => at + 1)
 }
 
 describe('a crash at any operation preserves all guarantees', () => {

@@ -15,7 +15,7 @@ async function runSuite({ id, suite, narrowedTo }) {
     root: ROOT,
     run: true,
     watch: false,
-    project: [suite.includes('/exploration/') ? 'exploration' : 'unit'],
+    project: [suite.includes('/exploration/') ? 'isolated' : 'unit'],
     // A thread starts faster than a process, and shares nothing with the next run.
     pool: 'threads',
     isolate: false,

@@ -1,18 +1,19 @@
-// Runs the recovery campaign. RECOVERY_TRACE=1 prints every event.
+// Runs the recovery campaign. TRACE=1 prints every event.
 import { env, stdout } from 'node:process'
 import { afterAll, expect, test } from 'vitest'
+import { rotating } from '../../support/cases.ts'
 import { IS_SEED_GIVEN, seedsOr } from '../../support/seed.ts'
 import { runSeed } from './run-seed.ts'
 
-const SEEDS = seedsOr(6).map(String)
+const SEEDS = rotating(seedsOr(6)).map(String)
 const print = (line: string): void => void stdout.write(`${line}\n`)
 
 const worst = new Map<string, { ms: number; seed: string }>()
 
 test.each(SEEDS)('every object recovers and closes in seed %s', async (seed) => {
-  const { violations, recoveryMs } = await runSeed(seed, env['RECOVERY_TRACE'] === undefined ? undefined : print)
+  const { violations, recoveryMs } = await runSeed(seed, env['TRACE'] === undefined ? undefined : print)
   for (const [kind, ms] of recoveryMs) if (ms > (worst.get(kind)?.ms ?? -1)) worst.set(kind, { ms, seed })
-  expect(violations, `replay with SEED=${seed} RECOVERY_TRACE=1`).toEqual([])
+  expect(violations, `replay with SEED=${seed} TRACE=1`).toEqual([])
 })
 
 test('a seed replays exactly', async () => {

@@ -1,6 +1,7 @@
-// Runs the restore campaign. RESTORE_TRACE=1 prints every event.
+// Runs the restore campaign. TRACE=1 prints every event.
 import { env, stdout } from 'node:process'
 import { afterAll, expect, test, vi } from 'vitest'
+import { rotating } from '../../support/cases.ts'
 import { IS_SEED_GIVEN, seedsOr } from '../../support/seed.ts'
 import { runSeed } from './run-seed.ts'
 
@@ -14,14 +15,14 @@ vi.mock('node:zlib', async (original) => {
   }
 })
 
-const SEEDS = seedsOr(5)
+const SEEDS = rotating(seedsOr(5))
 const print = (line: string): void => void stdout.write(`${line}\n`)
 
 const totals = new Map<string, number>()
 const hashes = new Map<number, string>()
 
 test.each(SEEDS)('every restore is exact or says what is missing in seed %i', async (seed) => {
-  const { hash, counts } = await runSeed(seed, env['RESTORE_TRACE'] === undefined ? undefined : print)
+  const { hash, counts } = await runSeed(seed, env['TRACE'] === undefined ? undefined : print)
   hashes.set(seed, hash)
   for (const [outcome, count] of counts) totals.set(outcome, (totals.get(outcome) ?? 0) + count)
 })

@@ -1,23 +1,22 @@
 // Runs seeds of the simulation, of which `npm test` includes the first few. All invariants must hold and every history
 // must be linearizable. A failure reports its seed, which `npm run simulate -- --seed N --trace` replays.
 import { describe, expect, it } from 'vitest'
-import { isWanted } from '../../support/cases.ts'
+import { rotating, runsAllCases } from '../../support/cases.ts'
 import { seedsOr } from '../../support/seed.ts'
 import { expectPassed } from './expect-passed.ts'
 import { runSeed } from './run-seed.ts'
 import { addCounts } from './situations.ts'
 
-/** `npm test` runs the first two. */
-const SEEDS = seedsOr(24).filter((_, at) => isWanted(at < 2))
+const SEEDS = rotating(seedsOr(24), 1)
 
-/** Seeds that concentrate on membership changes. `npm test` runs the first. */
-const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
+/** Seeds that concentrate on membership changes. */
+const CHANGES = rotating(seedsOr(24), 1)
 
 /** Seeds in which the nodes save the cluster time. */
-const IDLE = seedsOr(4).filter(() => isWanted(false))
+const IDLE = rotating(seedsOr(5), 1)
 
-/** Seeds with hundreds of calls in progress. `npm test` runs the first. */
-const BURSTS = seedsOr(10).filter((_, at) => isWanted(at === 0))
+/** Seeds with hundreds of calls in progress. */
+const BURSTS = rotating(seedsOr(10), 1)
 
 describe('a cluster under faults keeps its guarantees', () => {
   for (const seed of SEEDS) {
@@ -41,19 +40,17 @@ describe('a cluster under faults keeps its guarantees', () => {
     expect(Object.keys(counts)).toEqual(expect.arrayContaining([...reached, 'late-replay', 'late-key-replay']))
   })
 
-  if (IDLE.length > 0)
-    it('seeds with --idle', async () => {
-      const counts = {}
-      for (const seed of IDLE) {
-        const result = await runSeed(seed, { isIdle: true })
-        expectPassed(result, '--idle ')
-        addCounts(counts, result.situations)
-      }
-      expect(Object.keys(counts)).toEqual(expect.arrayContaining(['time-saved', 'time-recovered']))
-    })
+  it('seeds with --idle', async () => {
+    const counts = {}
+    for (const seed of IDLE) {
+      const result = await runSeed(seed, { isIdle: true })
+      expectPassed(result, '--idle ')
+      addCounts(counts, result.situations)
+    }
+    if (runsAllCases()) expect(Object.keys(counts)).toEqual(expect.arrayContaining(['time-saved', 'time-recovered']))
+  })
 
-  if (isWanted(true))
-    it('also without faults', async () => {
-      expectPassed(await runSeed(1, { isCalm: true, safetyMs: 10_000 }))
-    })
+  it('also without faults', async () => {
+    expectPassed(await runSeed(1, { isCalm: true, safetyMs: 10_000 }))
+  })
 })

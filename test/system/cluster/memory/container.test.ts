@@ -1,5 +1,5 @@
 // One node in a real cgroup of 512 MiB receives each load from 200 clients that stop reading as soon as their response
-// starts. It must keep serving small requests, release all memory afterwards, and restart. MEMORY_PEAKS=1 prints the
+// starts. It must keep serving small requests, release all memory afterwards, and restart. TRACE=1 prints the
 // peak of each load.
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -177,7 +177,7 @@ describe('a node in 512 MiB', () => {
     cluster = await RealCluster.create({ nodes: 1 })
     node = cluster.nodes[0]
     await start()
-    if (process.env['MEMORY_PEAKS'] !== undefined) sampler = setInterval(samplePeak, 10)
+    if (process.env['TRACE'] !== undefined) sampler = setInterval(samplePeak, 10)
     await prepare()
   })
 

@@ -184,7 +184,7 @@ export const NODE_BUGS: readonly Bug[] = [
         "broken: ['elsewhere', 'elsewhere', 'elsewhere']",
       ),
     ],
-    suites: ['test/client/retry-policy.quick.test.ts'],
+    suites: ['test/client/retry-policy.test.ts'],
   },
   {
     id: 'H10',
@@ -223,7 +223,7 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'H11',
     what: 'completed forwards still count towards the byte limit',
     patches: [src('transport/request-client.ts', '    this.#forwardBytes -= pending.frame.bytes\n', '')],
-    suites: ['test/transport/requests.test.ts'],
+    suites: ['test/transport/requests.slow.test.ts'],
     beyondSimulation: 'it uses a simulated network',
   },
   {

@@ -4,7 +4,7 @@ import type { Bug, Patch } from '../bug.ts'
 const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })
 
 const SLOW_SEEDS = 'test/system/simulation/slow/seeds.test.ts'
-const HEALTH = 'test/node/health.test.ts'
+const HEALTH = 'test/node/health.slow.test.ts'
 const CORE = 'test/raft/slowness.test.ts'
 
 export const SLOWNESS_BUGS: readonly Bug[] = [

@@ -1,14 +1,13 @@
 // Seeds with clients of the etcd API. `npm run simulate -- --etcd` runs any number of them.
 import { expect, it } from 'vitest'
-import { isWanted } from '../../../support/cases.ts'
+import { rotating } from '../../../support/cases.ts'
 import { seedsOr } from '../../../support/seed.ts'
 import { runSeedTwice } from '../determinism.ts'
 import { expectPassed } from '../expect-passed.ts'
 import { runSeed } from '../run-seed.ts'
 import { addCounts } from '../situations.ts'
 
-/** The first eight are in `npm test`. */
-const SEEDS = seedsOr(40).filter((_, at) => isWanted(at < 8))
+const SEEDS = rotating(seedsOr(40), 8)
 
 it("the etcd API keeps etcd's guarantees under faults", async () => {
   const counts = {}

@@ -1,5 +1,5 @@
 // Injects random faults into three stores on five machines under load, also during each step of a move. SEED selects
-// the faults, and STORE_FAULTS sets their number.
+// the faults, and CASES sets their number.
 import { env } from 'node:process'
 import { afterAll, beforeAll, expect, it, onTestFailed, onTestFinished } from 'vitest'
 import type { ClusterStatus } from '../../../src/api/json/status.ts'
@@ -13,8 +13,8 @@ import { call, callWhenAvailable, isSettled, StoreCluster } from '../../support/
 import { signalAll } from '../../support/store-processes.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
-const FAULTS = Number(env['STORE_FAULTS'] ?? 20)
-if (!Number.isInteger(FAULTS) || FAULTS < 1) throw new Error('STORE_FAULTS must be a positive integer')
+const FAULTS = Number(env['CASES'] ?? 20)
+if (!Number.isInteger(FAULTS) || FAULTS < 1) throw new Error('CASES must be a positive integer')
 /** Only detects a hang. A fault takes a few seconds. */
 const TIMEOUT_MS = 300_000 + 30_000 * FAULTS
 const POLL_MS = 30
@@ -66,7 +66,7 @@ async function inject(machine: string, store: string): Promise<void> {
   const durationMs = prng.between(100, 2_500)
   trace.push(`${kind}: ${store}.${machine} for ${durationMs} ms`)
   kindCounts[kind]++
-  if (env['STORE_FAULTS'] !== undefined) printResult(`${sum(Object.values(kindCounts))}. ${trace.at(-1)}`)
+  if (env['CASES'] !== undefined) printResult(`${sum(Object.values(kindCounts))}. ${trace.at(-1)}`)
   await KINDS[kind](machine, store)
   await pauseFor(durationMs)
   // A killed machine is restarted below, so an exit that nobody caused would otherwise go unnoticed.
@@ -123,7 +123,7 @@ async function identityOf(store: StoreStatus, machine: string) {
 it(
   `${FAULTS} faults lose no acknowledged write, bootstrap no store twice and leave no process behind`,
   async () => {
-    onTestFailed(() => printResult(`SEED=${SEED} STORE_FAULTS=${FAULTS}\n${trace.join('\n')}`))
+    onTestFailed(() => printResult(`SEED=${SEED} CASES=${FAULTS}\n${trace.join('\n')}`))
     const startMs = performance.now()
     const created = await Promise.all(
       STORES.map((name, at) => cluster.createStore(name, { on: majorityWith(MACHINES[2 * at]) })),

@@ -1,11 +1,12 @@
 // Checks that each mutation is detected by its fastest suite. test/system/mutation/README.md explains how to
 // run all mutations against all their suites.
-import { env } from 'node:process'
-import { afterAll, describe, expect, test } from 'vitest'
-import { shardOf } from '../../support/cases.ts'
+import { availableParallelism } from 'node:os'
+import { afterAll, describe, expect, test, vi } from 'vitest'
 import { BUGS } from './bugs.ts'
 import { MutationRunners } from './runner.ts'
 import { Control, detectBySimulation } from './simulation.ts'
+
+vi.setConfig({ maxConcurrency: availableParallelism() })
 
 const runners = new MutationRunners()
 afterAll(() => runners.close())
@@ -34,10 +35,11 @@ describe('mutation tests', () => {
     }
   })
 
-  test.concurrent.each(
-    shardOf(BUGS, env['QUORATE_MUTATION_SHARD'] ?? '1/1').map((bug) => [bug.id, bug.what, bug] as const),
-  )('%s (%s) is caught', async (_id, _what, bug) => {
-    const { result, evidence } = await runners.run(bug, bug.suites[0]!)
-    if (result !== 'caught') throw new Error(`${result}: ${evidence}`)
-  })
+  test.concurrent.each(BUGS.map((bug) => [bug.id, bug.what, bug] as const))(
+    '%s (%s) is caught',
+    async (_id, _what, bug) => {
+      const { result, evidence } = await runners.run(bug, bug.suites[0]!)
+      if (result !== 'caught') throw new Error(`${result}: ${evidence}`)
+    },
+  )
 })

@@ -24,7 +24,7 @@ it.each(seedsOr(1))(
     const [trace, startMs] = [[], performance.now()]
     const log = (line: string): void => {
       trace.push(`${new Date().toISOString().slice(11, 23)} ${line}`)
-      if (env['OPERATIONS_TRACE'] === '1') printResult(trace.at(-1))
+      if (env['TRACE'] === '1') printResult(trace.at(-1))
     }
     const site = new Site(await StoreCluster.start({ nodes: 4 }), log)
     const operator = new Operator(site)

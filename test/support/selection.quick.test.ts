@@ -1,0 +1,34 @@
+// Every test runs somewhere.
+import { expect, test } from 'vitest'
+import { rotating } from './cases.ts'
+import { ESSENTIAL_CLUSTER_TESTS, filesOf, find, tagged, under } from './selection.ts'
+
+const SHARES = [1, 2, 3, 4].map((share) => `share-${share}`)
+
+test('npm test and the shares together run every case once', () => {
+  const cases = Array.from({ length: 11 }, (_, at) => at)
+  expect(['quick', ...SHARES].flatMap((mode) => rotating(cases, 2, mode)).sort((a, b) => a - b)).toEqual(cases)
+})
+
+test('they run every file that is not weekly', () => {
+  expect(new Set(['quick', ...SHARES].flatMap(filesOf))).toEqual(
+    new Set(find(['test/**/*.test.ts'], [tagged('weekly')])),
+  )
+})
+
+test.each(SHARES)('%s omits only cluster tests that are not essential', (mode) => {
+  const files = new Set([...filesOf('quick'), ...filesOf(mode)])
+  const required = [
+    ...find(['test/**/*.test.ts'], [...under('system/cluster'), tagged('weekly')]),
+    ...find(ESSENTIAL_CLUSTER_TESTS),
+  ]
+  expect(required.filter((file) => !files.has(file))).toEqual([])
+})
+
+test('the essential cluster tests exist', () => {
+  expect(ESSENTIAL_CLUSTER_TESTS.filter((pattern) => find([pattern]).length === 0)).toEqual([])
+})
+
+test('this process knows its mode', () => {
+  expect(process.env['MODE']).toBe(import.meta.env.MODE)
+})
