@@ -1,11 +1,14 @@
 // Runs docs/examples as the package ships them. The service is installed from the packed tarballs.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { Client } from '../../../src/client/index.ts'
+import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
+import { openNode } from '../../server/etcd/harness.ts'
 import { blocksOf, readPage } from '../../support/docs/page.ts'
 import { npmInstall, pack } from '../../support/packages.ts'
 import { programFor } from '../../support/programs.ts'
@@ -85,6 +88,34 @@ test('two instances share settings, hand over the job, and survive an outage', a
   expect(exitCode).toBe(0)
   await late.poll('/greet/Ada').toEqual({ message: 'Hello, Ada!' })
   expect(await late.stop('SIGINT')).toBe(0)
+})
+
+async function secretFile(name: string, text: string): Promise<string> {
+  await writeFile(join(workspace, name), text, { mode: 0o600 })
+  return join(workspace, name)
+}
+
+test('the service works over HTTPS, with only the grants in its README', async () => {
+  const authority = new CertificateAuthority('Quorate test')
+  const { cert, key } = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const { port } = await openNode({
+    'tls-cert': await secretFile('cert', cert),
+    'tls-key': await secretFile('key', key),
+  })
+  const options = { endpoints: `https://127.0.0.1:${port}`, tls: { ca: authority.cert } }
+  await using anonymous = new Client(options)
+  await using admin = new Client({ ...options, token: (await anonymous.auth.init()).token })
+  const roles = { greeter: { grants: [{ prefix: 'greeter/', allow: ['read', 'write', 'lock'] }] } }
+  await admin.auth.change({ mode: 'enforce', roles, accounts: { greeter: { roles: ['greeter'] } } })
+  const instance = await startInstance('a', {
+    QUORATE_ENDPOINTS: options.endpoints,
+    QUORATE_TOKEN_FILE: await secretFile('token', (await admin.auth.createToken('greeter')).token),
+    QUORATE_CA_FILE: await secretFile('ca', authority.cert),
+  })
+  await instance.poll('/report').toMatchObject({ by: 'a' })
+  await instance.poll('/instances').toMatchObject({ urls: [instance.url] })
+  await instance.poll('/health').toEqual({ status: 'ok' })
+  expect(await instance.stop('SIGTERM')).toBe(0)
 })
 
 test('the Python example prints what its README shows, although proxies have no route and a node is down', async (context) => {

@@ -6,6 +6,8 @@ import { startService } from './service.ts'
 
 const {
   QUORATE_ENDPOINTS: endpoints = 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:7720',
+  QUORATE_TOKEN_FILE: tokenFile,
+  QUORATE_CA_FILE: ca,
   INSTANCE_NAME: name = `${hostname()}-${process.pid}`,
   HOST: host = '127.0.0.1',
   PORT: port = '3000',
@@ -15,7 +17,7 @@ const {
 const stopRequested = Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT')])
 
 // The timeout limits how long an outage delays a request, the startup or a step of the shutdown.
-const client = new Client({ endpoints, name, timeoutMs: 3_000, strict: true })
+const client = new Client({ endpoints, tokenFile, tls: { ca }, name, timeoutMs: 3_000, strict: true })
 try {
   const service = await startService(client, { name, host, port: Number(port), logger: true })
   await stopRequested
