@@ -206,6 +206,22 @@ tests:
               action: Run "quorate doctor", which gives the remedy for this limit.
       - { eval_time: 30m, alertname: QuorateLimitReached }
 
+  - name: a token is about to expire, and is replaced
+    interval: 1m
+    input_series:
+      - { series: 'quorate_tokens_expiring{job="a",instance="n1"}', values: '0x4 1x4 0x4' }
+      - { series: 'quorate_tokens_expiring{job="a",instance="n2"}', values: '0x4 1x4 0x4' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: QuorateTokenExpires }
+      - eval_time: 8m
+        alertname: QuorateTokenExpires
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a }
+            exp_annotations:
+              summary: The last token of an account expires soon, or has just expired.
+              action: Run "quorate doctor", which names the account.
+      - { eval_time: 12m, alertname: QuorateTokenExpires }
+
   - name: states differ before the first scrape, after a restart, and much later
     interval: 1m
     input_series:

@@ -119,6 +119,14 @@ groups:
           summary: The certificate for {{ $labels.use }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
           action: Renew it.
 
+      - alert: QuorateTokenExpires
+        expr: max by (job, store) (quorate_tokens_expiring) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The last token of an account expires soon, or has just expired.
+          action: Run "quorate doctor", which names the account.
+
       - alert: QuorateNotScraped
         # Only the leader exports the number of voters. If a leader exists but is not among the scraped nodes, it counts as missing.
         expr: >-

@@ -360,6 +360,7 @@ export interface AuthState {
 /** The node's read-only view of leases, locks and sessions. Any entry may change them. */
 export interface CoordinationState {
   lease(id: LeaseId): LeaseState | undefined
+  allLeases(): Iterable<LeaseContents>
   leaseContents(id: LeaseId): LeaseContents | undefined
   /** Up to `max` leases with an id above `after`, ordered by id. `account` omits those of other accounts. */
   leases(after?: LeaseId, max?: number, account?: string): readonly LeaseState[]

@@ -58,3 +58,9 @@ function sumOfTerms(input: string): number | undefined {
   }
   return consumed > 0 && consumed === text.length ? sumMs : undefined
 }
+
+/**
+ * How long before its expiry a certificate or a token needs attention. Tools renew one when a third of its lifetime
+ * remains, so a renewal is overdue at a sixth.
+ */
+export const expiryNoticeMs = (lifetimeMs: number): number => Math.min(14 * DAY_MS, lifetimeMs / 6)

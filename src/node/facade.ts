@@ -8,6 +8,8 @@ import type { Account, AuthMode, ClusterRight, Grant, Role } from '../api/auth.t
 import type { QuorateError } from '../api/errors.ts'
 import type { RequiredPermission } from '../api/required-permissions.ts'
 import type { MemberRequest, MembersAnswer } from '../api/json/members.ts'
+import type { Diagnostics } from '../api/json/diagnostics.ts'
+import type { ClientIdentity } from '../api/usage.ts'
 import type { PurgeStatus } from '../api/json/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/json/status.ts'
 import type { ChangeMetadata } from '../api/change-metadata.ts'
@@ -477,6 +479,10 @@ export interface NodeFacade extends NodeOperations {
   admit(right?: ClusterRight): Promise<void>
   /** Rejects unless the caller may write all keys of these ranges. Writes nothing. */
   admitWrites(ranges: readonly KeyRange[]): Promise<void>
+  /** Identifies the caller by this node's state, which may be stale. */
+  client(): ClientIdentity
+  /** Visits every lease and watch. */
+  diagnostics(): Diagnostics
   /** Describes the caller's own account. */
   self(): Promise<SelfReport>
   /** Records in the audit log that the front end has denied this caller. */

@@ -36,6 +36,7 @@ export interface NodeStats {
   readonly keys: number
   readonly leases: number
   readonly sessions: number
+  readonly expiringTokens: number
   readonly watches: number
   readonly watchesEnded: Readonly<Record<WatchEnd, number>>
   readonly logBytes: number
@@ -100,6 +101,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
     keys: meta.liveKeys,
     leases: leaseCount,
     sessions: sessionCount,
+    expiringTokens: services.expiringTokens().length,
     watches: services.watches.watcherCount,
     watchesEnded: services.watches.ended,
     logBytes: ports.log.sizeBytes,

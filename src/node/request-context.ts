@@ -28,6 +28,8 @@ import {
   type RequiredPermission,
 } from '../api/required-permissions.ts'
 import { rangeOfKey } from '../api/ranges.ts'
+import type { Diagnostics } from '../api/json/diagnostics.ts'
+import type { ClientIdentity } from '../api/usage.ts'
 import type { PurgeStatus } from '../api/json/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/json/status.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -54,7 +56,7 @@ export interface RequestTarget {
   readonly node: UnguardedNode
   readonly services: Pick<
     NodeServices,
-    'reads' | 'contendedKeys' | 'listings' | 'watches' | 'locks' | 'inspect' | 'coordination'
+    'reads' | 'contendedKeys' | 'listings' | 'watches' | 'locks' | 'inspect' | 'coordination' | 'diagnostics'
   >
   readonly open: OpenRequests
   /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
@@ -97,6 +99,10 @@ export class RequestContext implements facade.NodeWithValues {
 
   readiness(): HealthReport {
     return this.#node.readiness()
+  }
+
+  client(): ClientIdentity {
+    return this.#client
   }
 
   refused({ code, message }: QuorateError): void {
@@ -344,6 +350,11 @@ export class RequestContext implements facade.NodeWithValues {
   status(): NodeStatus {
     this.#check([])
     return this.#node.status()
+  }
+
+  diagnostics(): Diagnostics {
+    this.#check([onCluster('status')])
+    return this.#services.diagnostics()
   }
 
   /** Any account may list the members, because clients use the list for endpoint discovery. */

@@ -7,12 +7,16 @@ import type { CoordinationView, Freshness, NodeReadOptions } from './facade.ts'
 import { shuttingDown } from './errors.ts'
 import { coordinationView } from './time/coordination-view.ts'
 import { QuorateError } from '../api/errors.ts'
+import type { Diagnostics, ExpiringToken } from '../api/json/diagnostics.ts'
+import { usageOf } from '../api/usage.ts'
 import type { AuthState, CoordinationState } from '../kv/index.ts'
+import { KV_LIMITS } from '../kv/limits.ts'
 import type { Revision } from '../kv/types.ts'
 import { Period } from '../lib/period.ts'
 import type { ConfirmedRead, LogEntry, LogIndex, RaftNode, ReadId } from '../raft/index.ts'
 import { AuditLog } from './auth/audit.ts'
 import { FirstAdministrator } from './auth/administrator.ts'
+import { expiringTokens } from './auth/expiring-tokens.ts'
 import type { AppliedEntry } from './driver/applier.ts'
 import { Expiry } from './time/expiry.ts'
 import { HistoryLimits } from './time/history-limits.ts'
@@ -50,6 +54,7 @@ export class NodeServices implements DriverListener {
   readonly proposer: Proposer
   readonly #readOnlyTxns: ReadOnlyTxns
   readonly #raft: RaftNode
+  readonly #wallMs: NodePorts['wallMs']
   readonly #metrics: DriverMetrics
   readonly #slowEntries: SlowEntryReporter | undefined
   readonly #view: NodeView
@@ -83,6 +88,7 @@ export class NodeServices implements DriverListener {
     const view = new NodeView(options, ports, driver, admission)
     const self = { id: options.self.id, boot: options.boot }
     this.#raft = driver.raft
+    this.#wallMs = ports.wallMs
     this.#idleSweepMs = driver.idleSweepMs
     this.#metrics = driver.measures
     const { entryObserver } = ports
@@ -158,6 +164,15 @@ export class NodeServices implements DriverListener {
         done({ revision, stalenessMs, found: callback(coordinationView(coordination, this.timeMs)) })
       })
     })
+  }
+
+  diagnostics(): Diagnostics {
+    const leases = usageOf(this.coordination.allLeases(), KV_LIMITS.leasesMax)
+    return { leases, watches: this.watches.usage(), expiringTokens: this.expiringTokens() }
+  }
+
+  expiringTokens(): readonly ExpiringToken[] {
+    return expiringTokens(this.auth, this.timeMs, this.#wallMs())
   }
 
   onApplied(applied: AppliedEntry): void {

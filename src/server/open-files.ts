@@ -1,10 +1,13 @@
 // Divides the open file limit between databases and client connections. Otherwise idle sockets could exhaust the limit
 // and prevent a database from opening its next file.
+import { HTTP_LIMITS } from './http/limits.ts'
 
 /** Reserved for everything else: the log, peer connections and the event loop. An idle node uses about 50. */
 const OWN_FILES = 128
 /** The maximum number of open files that the databases can use. */
 const DATA_FILES_MAX = 8_000
+/** The databases get more than this only if the clients have their maximum. */
+const DATA_FILES_FIRST = 3_000
 /** A lower limit causes a warning at startup. */
 const SMALL_LIMIT = 4_096
 
@@ -17,7 +20,8 @@ export interface FileShares {
 
 export function fileShares(limit: number): FileShares {
   const divided = Math.max(0, limit - OWN_FILES)
-  const data = Math.min(DATA_FILES_MAX, Math.floor(divided / 2))
+  const spare = Math.max(DATA_FILES_FIRST, divided - HTTP_LIMITS.connectionsMax)
+  const data = Math.min(DATA_FILES_MAX, spare, Math.floor(divided / 2))
   return { data, clients: divided - data }
 }
 

@@ -1,15 +1,12 @@
 // Tells when a certificate and its issuers are valid, and when an expiry is close enough to need attention.
 import type { X509Certificate } from 'node:crypto'
+import { expiryNoticeMs } from '../lib/duration.ts'
 
 /** Unix milliseconds. */
 export interface Validity {
   readonly startsAtMs: number
   readonly expiresAtMs: number
 }
-
-const NOTICE_MS_MAX = 14 * 86_400_000
-/** Tools renew a certificate when a third of its lifetime remains, so a renewal is overdue at a sixth. */
-const NOTICE_FRACTION = 1 / 6
 
 export const validityOf = ({ validFrom, validTo }: X509Certificate): Validity => ({
   startsAtMs: Date.parse(validFrom),
@@ -18,7 +15,7 @@ export const validityOf = ({ validFrom, validTo }: X509Certificate): Validity =>
 
 /** Also true after the expiry. The alert QuorateCertificateExpires applies the same rule. */
 export const expiresSoon = ({ startsAtMs, expiresAtMs }: Validity, nowMs: number): boolean =>
-  expiresAtMs - nowMs < Math.min(NOTICE_MS_MAX, (expiresAtMs - startsAtMs) * NOTICE_FRACTION)
+  expiresAtMs - nowMs < expiryNoticeMs(expiresAtMs - startsAtMs)
 
 /** Describes why the certificate is not valid at this time, as the predicate of a sentence. */
 export function validityProblem(certificate: X509Certificate, nowMs: number): string | undefined {

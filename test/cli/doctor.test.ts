@@ -401,6 +401,14 @@ it('top counts the items of batches, or the batches of an older node', () => {
   expect(countsOf({ samples: new MetricSamples(batches) }, 0)).toMatchObject({ reads: 0, writes: 2 })
 })
 
+it('top counts the calls of etcd clients, but no health checks', () => {
+  const routes = ['/v3/{call}', '/etcdserverpb.KV/Txn', '/v3lockpb.Lock/Lock', '/v3electionpb.Election/Resign']
+  const lines = [...routes, '/grpc.health.v1.Health/Check', '/version'].map(
+    (route) => `quorate_http_requests_total{route="${route}",method="POST",code="OK"} 1`,
+  )
+  expect(countsOf({ samples: new MetricSamples(lines.join('\n')) }, 0).writes).toBe(routes.length)
+})
+
 it('top shows no rates for a node that has just restarted', () => {
   expect(rowAfter(busyNode(100, 50), busyNode(101, 51)).slice(5, 7)).toEqual(['0.0 ms', '50 %'])
   expect(rowAfter(busyNode(100, 50), busyNode(1, 5)).slice(5, 7)).toEqual([null, null])

@@ -16,6 +16,11 @@ it('a limit below the needs of the node leaves nothing, and no limit means unlim
   expect(fileShares(Infinity).clients).toBe(Infinity)
 })
 
+it('the documented limit allows all connections, and the recommended one all data files too', () => {
+  expect(fileShares(18_128).clients).toBe(15_000)
+  expect(fileShares(65_536).data).toBe(8_000)
+})
+
 it('a low limit produces advice that names both shares', () => {
   expect(lowFileLimitWarning(1_024)).toMatch(
     /1024 files, which allows 448 client connections and 448 data files.*LimitNOFILE/,

@@ -29,7 +29,17 @@ const WITH_CALLBACK = {
   watch: (node, done) => node.watch({ range: ALL_KEYS, timeoutMs: 5_000 }, { onProgress: done, onFailure: done }),
   observe: (node, done) => node.observe('lock', 'l', done, done),
 }
-const OPEN = new Set(['nodeInfo', 'identity', 'liveness', 'readiness', 'refused', 'leaseTtlMs', 'leaseHasKeys', 'self'])
+const OPEN = new Set([
+  'nodeInfo',
+  'identity',
+  'liveness',
+  'readiness',
+  'refused',
+  'leaseTtlMs',
+  'leaseHasKeys',
+  'self',
+  'client',
+])
 // In tests, the names of private methods start with a dollar sign.
 const CHECKED = Object.getOwnPropertyNames(RequestContext.prototype).filter(
   (name) => name !== 'constructor' && !name.startsWith('$') && !OPEN.has(name),

@@ -13,6 +13,8 @@ const leaseSummary = object({
   remainingMs: count,
   /** Number of keys attached to the lease. */
   keyCount: count,
+  /** The account that owns the lease, if any. */
+  account: optional(text),
 })
 
 export const LeaseInfoAnswer = object({

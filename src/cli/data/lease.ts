@@ -47,8 +47,14 @@ export const leaseList = (io: DataIo, options: CommonOptions): Promise<void> =>
       await writeJson(io, { leases })
       return EXIT.ok
     }
-    const rows = leases.map(({ id, ttlMs, remainingMs, keyCount }) => [id, ttlMs, remainingMs, keyCount])
-    await write(io.stdout, tableText(['ID', 'TTL MS', 'LEFT MS', 'KEYS'], rows))
+    const rows = leases.map(({ id, ttlMs, remainingMs, keyCount, account }) => [
+      id,
+      ttlMs,
+      remainingMs,
+      keyCount,
+      account ?? null,
+    ])
+    await write(io.stdout, tableText(['ID', 'TTL MS', 'LEFT MS', 'KEYS', 'ACCOUNT'], rows))
     return EXIT.ok
   })
 
@@ -56,11 +62,12 @@ export const leaseShow = (io: DataIo, id: string, options: CommonOptions): Promi
   runCommand(io, options, async ({ client, signal }) => {
     const lease = await client.leaseInfo(id, { signal })
     const keys = lease.keys.map((key) => displayBytes(key))
+    const owner = lease.account === undefined ? '' : `account: ${lease.account}\n`
     if (options.json === true) await writeJson(io, { ...lease, keys })
     else
       await write(
         io.stdout,
-        `ttl: ${lease.ttlMs} ms\nleft: ${lease.remainingMs} ms\n${keys.map((key) => `key: ${key}\n`).join('')}`,
+        `ttl: ${lease.ttlMs} ms\nleft: ${lease.remainingMs} ms\n${owner}${keys.map((key) => `key: ${key}\n`).join('')}`,
       )
     return EXIT.ok
   })

@@ -1,6 +1,8 @@
 // The input and output types of the `doctor` checks. Each file in checks/ detects one kind of problem, and findings.ts
 // lists them. Checks are pure functions; doctor.ts queries the nodes.
+import type { Diagnostics } from '../../api/json/diagnostics.ts'
 import type { ClusterStatus, NodeStatus, StoreStatus } from '../../client/index.ts'
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../lib/duration.ts'
 import type { Validity } from '../../tls/validity.ts'
 import type { MetricSamples } from './samples.ts'
 
@@ -18,6 +20,7 @@ export interface NodeReport {
   /** The metrics in Prometheus text format. */
   readonly metrics?: string
   readonly samples?: MetricSamples
+  readonly diagnostics?: Diagnostics
   /** The failing readiness checks and their reasons. */
   readonly unready?: Readonly<Record<string, string>>
   /** How far the node's clock is ahead of the local clock. */
@@ -27,7 +30,7 @@ export interface NodeReport {
 }
 
 export interface MissingSection {
-  readonly what: 'members' | 'metrics'
+  readonly what: 'members' | 'metrics' | 'diagnostics'
   readonly code: string
   readonly reason: string
 }
@@ -75,3 +78,9 @@ export const nameOf = ({ status, endpoint }: NodeReport): string => status?.name
 export const isSameEndpoint = (one: string | null, other: string): boolean =>
   one !== null && normalizeUrl(one) === normalizeUrl(other)
 const normalizeUrl = (url: string): string => url.replace('//localhost:', '//127.0.0.1:')
+
+export function roughly(ms: number): string {
+  if (ms >= 2 * DAY_MS) return `${Math.floor(ms / DAY_MS)} days`
+  if (ms >= 2 * HOUR_MS) return `${Math.floor(ms / HOUR_MS)} hours`
+  return ms >= 2 * MINUTE_MS ? `${Math.floor(ms / MINUTE_MS)} minutes` : 'less than 2 minutes'
+}

@@ -12,6 +12,7 @@ import { storesOf } from '../stores/store-health.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
 import { isSameEndpoint, type CatalogReport, type Finding, type NodeReport, type MissingSection } from './check.ts'
 import { ownCertificatesOf } from './own-certificates.ts'
+import { readDiagnostics } from './read-diagnostics.ts'
 import { MetricSamples } from './samples.ts'
 import { verifyAdvertised } from './verify-advertised.ts'
 
@@ -71,7 +72,20 @@ export async function gatherTwice(
   await sleep(intervalMs, undefined, { signal: context.signal }).catch(() => {})
   const samples = new Map(before.map((node) => [node.endpoint, node.samples]))
   const reports = await gather(context, options)
-  return [before, reports.map((node) => measuredSince(samples.get(node.endpoint), node))]
+  const measured = reports.map((node) => measuredSince(samples.get(node.endpoint), node))
+  return [before, await Promise.all(measured.map((node) => withDiagnostics(context, options, node)))]
+}
+
+/** A node computes them on demand, so they are requested only once, and after the measurements. */
+async function withDiagnostics(context: CommandContext, options: CommonOptions, node: NodeReport): Promise<NodeReport> {
+  // This gauge is as old as the route. If all metrics are missing, that is already a finding.
+  if (node.samples?.one('quorate_tokens_expiring') === undefined) return node
+  try {
+    return { ...node, diagnostics: await readDiagnostics(context, options, node.endpoint) }
+  } catch (error) {
+    const { code, message } = asClientError(error)
+    return { ...node, unseen: [...(node.unseen ?? []), { what: 'diagnostics', code, reason: message }] }
+  }
 }
 
 const measuredSince = (before: MetricSamples | undefined, node: NodeReport): NodeReport =>

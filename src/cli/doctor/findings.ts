@@ -16,6 +16,7 @@ import { voterChange } from './checks/voter-change.ts'
 import { clusters } from './checks/clusters.ts'
 import { deletions } from './checks/deletions.ts'
 import { disks } from './checks/disks.ts'
+import { holders } from './checks/holders.ts'
 import { incidents } from './checks/incidents.ts'
 import { leadership } from './checks/leadership.ts'
 import { limits } from './checks/limits.ts'
@@ -26,6 +27,7 @@ import { reachability } from './checks/reachability.ts'
 import { divergence } from './checks/divergence.ts'
 import { slowness } from './checks/slowness.ts'
 import { stores } from './checks/stores.ts'
+import { tokens } from './checks/tokens.ts'
 import { versions } from './checks/versions.ts'
 
 /** Findings are printed in this order. */
@@ -42,9 +44,11 @@ const CHECKS: readonly DoctorCheck[] = [
   readiness,
   disks,
   certificates,
+  tokens,
   clocks,
   load,
   limits,
+  holders,
   deletions,
   incidents,
   backups,

@@ -57,7 +57,7 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
 
 const describe = (file: string, answering: number, nodes: number, missing: readonly string[]): string =>
   [
-    `${file} contains diagnostics from ${answering} of ${nodes} nodes, including member names and addresses.`,
+    `${file} contains diagnostics from ${answering} of ${nodes} nodes, including the names and addresses of members and clients.`,
     'It contains no keys, values or secrets. Node logs are not included; review them before you attach them.',
     ...missing.map((line) => `missing: ${line}`),
     '',

@@ -168,7 +168,7 @@ export function openClient(options: CommonOptions, choices: ClientChoices): Clie
  * Returns the token option or, if there is no token, a client name to record in the history. A token file takes
  * precedence over QUORATE_TOKEN. No flag takes the token itself, because arguments are visible to other users.
  */
-function identityOf(tokenFile: string | undefined): Pick<ClientOptions, 'name' | 'token' | 'tokenFile'> {
+export function identityOf(tokenFile: string | undefined): Pick<ClientOptions, 'name' | 'token' | 'tokenFile'> {
   const token = process.env['QUORATE_TOKEN']?.trim() ?? ''
   if (tokenFile !== undefined) return { tokenFile }
   return token === '' ? { name: userName() } : { token }

@@ -90,6 +90,10 @@ export class CoordinationTables implements CoordinationState {
     return lease && leaseState(lease)
   }
 
+  allLeases(): Iterable<LeaseRecord> {
+    return this.leaseTable.all()
+  }
+
   leaseContents(id: LeaseId): LeaseRecord | undefined {
     return this.leaseTable.get(id)
   }

@@ -84,6 +84,11 @@ export class LeaseTable {
     return this.#leases.get(id)
   }
 
+  /** In an order that differs between nodes. */
+  all(): Iterable<LeaseRecord> {
+    return this.#leases.values()
+  }
+
   leaseOf(key: KeyString): LeaseId {
     return this.#leaseOf.get(key)?.id ?? ''
   }

@@ -5,6 +5,7 @@
 export interface Requester {
   /** Empty for an anonymous client. It changes if the client's token expires or is revoked during the request. */
   readonly account: string
+  readonly address?: string | undefined
   /** The same object for all requests of one connection. Requests without one count as a single connection. */
   readonly connection?: object | undefined
 }

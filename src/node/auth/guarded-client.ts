@@ -59,6 +59,11 @@ export class GuardedClient implements WriteAuthor {
     return token.expiresAtMs !== 0 && this.#context.timeMs >= token.expiresAtMs ? '' : token.account
   }
 
+  get address(): string | undefined {
+    const address = this.#caller?.remoteAddress
+    return address && unmapped(address)
+  }
+
   get connection(): object | undefined {
     return this.#caller?.proxyConnection ?? this.#caller
   }
@@ -141,11 +146,7 @@ export class GuardedClient implements WriteAuthor {
 
   /** `on` describes what was denied. */
   audit(on: readonly string[], outcome: string): void {
-    const { audit } = this.#context
-    if (audit === undefined) return
-    const { account } = this
-    const address = this.#caller?.remoteAddress
-    audit.onDenied({ account, token: this.#tokenId, address: address && unmapped(address) }, on, outcome)
+    this.#context.audit?.onDenied({ account: this.account, token: this.#tokenId, address: this.address }, on, outcome)
   }
 
   /** Returns an error for the first missing permission. If `required` is empty, any valid account is allowed. */

@@ -1,10 +1,12 @@
 // Serves all watches on this node from its applied state. Each revision is delivered in order and exactly once.
 import { overloaded } from '../../api/overload.ts'
 import type { QuorateError } from '../../api/errors.ts'
+import type { ResourceUsage } from '../../api/json/diagnostics.ts'
+import { usageOf } from '../../api/usage.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { CoordinationState, KvMeta, Revision } from '../../kv/types.ts'
-import { Pool } from '../admission/pool.ts'
+import { NO_CLIENT, Pool } from '../admission/pool.ts'
 import { Reserve } from '../admission/reserve.ts'
 import type { AppliedEntry } from '../driver/applier.ts'
 import type { WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
@@ -82,6 +84,11 @@ export class WatchHub {
   /** The number of open watches. */
   get watcherCount(): number {
     return this.#watchers.size
+  }
+
+  usage(): ResourceUsage {
+    const owners = Array.from(this.#watchers, ({ requester }) => requester ?? NO_CLIENT)
+    return usageOf(owners, LIMITS.watchersMax)
   }
 
   /** Never calls the sink synchronously. */

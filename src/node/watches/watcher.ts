@@ -126,6 +126,10 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     this.group = join(this)
   }
 
+  get requester(): NodeWatchRequest['requester'] {
+    return this.#request.requester
+  }
+
   start(): void {
     this.onFloor(this.#source.store.meta.advance?.floor ?? 0)
     if (this.#stage !== 'starting') return

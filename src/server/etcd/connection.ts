@@ -16,6 +16,7 @@ import { TransientSet } from '../../lib/transient.ts'
 import { serveCall, type OpenCall } from './grpc-call.ts'
 import { RESET_LIMITS, retireBeforeResetLimit } from './cancellations.ts'
 import type { StreamWriter } from './context.ts'
+import type { StreamMethod } from './methods.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
 import { WatchQuota, WATCHES_MAX, type EtcdServer } from './server.ts'
 import { CallState } from './call-state.ts'
@@ -141,15 +142,22 @@ export class GrpcConnection {
    * Registers a long-lived call, to be ended at shutdown. Returns a function that unregisters it. A client queues calls
    * above the connection's limit, so these calls raise it: otherwise lock waiters could block the holder's `Unlock`.
    */
-  register(stream: StreamWriter<object>, isKeepAlive: boolean): () => void {
+  register(stream: StreamWriter<object>, { isKeepAlive = false, isWatch = false }: StreamMethod): () => void {
     if (this.#streams.size >= STREAMS_MAX + (isKeepAlive ? KEEP_ALIVE_RESERVE : 0))
       throw new GrpcError(CODE.resourceExhausted, OVERLOAD_LIMITS['etcd-streams'].detail, 'etcd-streams')
+    // A connection that also renews leases or waits for locks is needed anyway, and must not be closed to make room.
+    const { watches } = this.#visit
+    if (!isWatch) watches.delete(this.#socket)
+    else if (this.#streams.size === 0) watches.add(this.#socket, stream.context().node.client())
     this.#streams.add(stream)
     if (this.#callsMax - this.#streams.size < CALLS_STEP / 2) {
       this.#callsMax += CALLS_STEP
       this.#session.settings({ maxConcurrentStreams: this.#callsMax })
     }
-    return () => this.#streams.delete(stream)
+    return () => {
+      this.#streams.delete(stream)
+      if (this.#streams.size === 0) watches.delete(this.#socket)
+    }
   }
 
   /** Stops accepting calls, and closes the connection after the last response. Clients reconnect to another node. */

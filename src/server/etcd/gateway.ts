@@ -88,11 +88,12 @@ class GatewayCall implements StreamWriter<object> {
       this.#state.checkLeader()
       const handler = method.open(this)
       this.#handler = handler
-      const { store } = this.context()
+      const { store, node } = this.context()
       if (this.#state.requiresLeader) this.#stopLeaderCheck = monitorLeader(store, () => this.end(ETCD.noLeader()))
       const { isFinite = false } = method
       this.#exchange.listen({
         isFinite,
+        watcher: method.isWatch === true ? node.client() : undefined,
         onGone: () => this.#close(),
         onShutdown: () => this.end(ETCD.stopped()),
         onLoginExpired: () => {

@@ -47,7 +47,7 @@ export interface CallOwner {
   readonly login: ProtocolConnection['login']
   begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): CallState
   /** Throws if the connection has too many long-lived calls. */
-  register(stream: StreamWriter<object>, isKeepAlive: boolean): () => void
+  register(stream: StreamWriter<object>, method: StreamMethod): () => void
 }
 
 /** A call whose stream is open, as its connection sees it. */
@@ -237,7 +237,7 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
     const stream = this.#stream
     const { store } = this.#connection
     this.#state.markLongLived()
-    const forget = this.#connection.register(this, method.isKeepAlive === true)
+    const forget = this.#connection.register(this, method)
     const handler: StreamHandler<object> = method.open(this)
     this.#handler = handler
     const unneeded = this.#state.requiresLeader ? monitorLeader(store, () => this.end(ETCD.noLeader())) : () => {}

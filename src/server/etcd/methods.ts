@@ -39,6 +39,8 @@ export interface StreamMethod extends Messages {
   readonly isFinite?: boolean
   /** The method may use the streams that a connection reserves for lease renewals. */
   readonly isKeepAlive?: boolean
+  /** The method only waits for changes, so it must leave connections for other calls. */
+  readonly isWatch?: boolean
   /** The call continues for as long as the client likes, so it must end when the client's certificate expires. */
   readonly isOpenEnded?: boolean
 }
@@ -175,6 +177,7 @@ const SERVICES: Readonly<Record<string, Readonly<Record<string, RpcMethod>>>> = 
   'etcdserverpb.Watch': {
     Watch: {
       ...stream('watch', m.EtcdWatchRequest, m.WatchResponse, (writer) => new EtcdWatchStream(writer)),
+      isWatch: true,
       isOpenEnded: true,
     },
   },
@@ -194,7 +197,11 @@ const SERVICES: Readonly<Record<string, Readonly<Record<string, RpcMethod>>>> = 
     Campaign: writing(blocking('election/campaign', m.CampaignRequest, m.CampaignResponse, elections.campaign)),
     Proclaim: writing(unary('election/proclaim', m.ProclaimRequest, m.HeaderResponse, elections.proclaim)),
     Leader: unary('election/leader', m.LeaderRequest, m.LeaderResponse, elections.leader),
-    Observe: { ...stream('election/observe', m.LeaderRequest, m.LeaderResponse, elections.observe), isOpenEnded: true },
+    Observe: {
+      ...stream('election/observe', m.LeaderRequest, m.LeaderResponse, elections.observe),
+      isWatch: true,
+      isOpenEnded: true,
+    },
     Resign: writing(unary('election/resign', m.ResignRequest, m.HeaderResponse, elections.resign)),
   },
 }

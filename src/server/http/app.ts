@@ -30,6 +30,7 @@ import { HTTP_LIMITS } from './limits.ts'
 import { ProtocolErrors } from './responses/protocol-errors.ts'
 import { RequestMeter, RequestRecord, type RequestObserver } from './responses/request-meter.ts'
 import { StreamRegistry } from './connections/streams.ts'
+import { WatchConnections } from './connections/watch-connections.ts'
 import { authorityOf } from './parsing/target.ts'
 import { routeOf } from './routes.ts'
 import { listenOptions } from '../../lib/dual-stack.ts'
@@ -102,7 +103,8 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   const responder = new Responder(options)
   const protocolErrors = new ProtocolErrors(responder)
   const server = createServer(protocolErrors)
-  const streams = new StreamRegistry()
+  const watches = new WatchConnections()
+  const streams = new StreamRegistry(watches)
   const onRequestTimeout = (socket: Socket): void =>
     connections.isClosing ? connections.expired(socket) : protocolErrors.onRequestTimeout(socket)
   const abort = responder.abort.bind(responder)
@@ -113,6 +115,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
     server: server.server,
     log: options.log,
     burst: options.burst ?? new AcceptBurst(),
+    watches,
     allowed: options.connectionsMax ?? (() => Infinity),
     reject: (socket) => {
       meter.countRejection('connections')
@@ -129,6 +132,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   const context: HttpContext = {
     responder,
     streams,
+    connections,
     renewals: new RenewalGate(systemClock.after, wallMs),
     meter,
     eventEncoders: createEventEncoders(),
@@ -193,6 +197,7 @@ const connect = (
     rejection: acceptor?.rejectionOf(socket),
     login: loginOf(socket),
     localUrl: localUrl(socket),
+    watches: connections.watches,
     used: () => connections.used(socket),
     abort: (error) => connections.abort(socket, error),
   })

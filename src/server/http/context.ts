@@ -5,6 +5,7 @@ import type { BackupStatus } from '../../api/json/status.ts'
 import type { createEventEncoders } from './responses/event-encoder.ts'
 import type { RequestMeter } from './responses/request-meter.ts'
 import type { Responder } from './responses/responder.ts'
+import type { ClientConnections } from './connections/connections.ts'
 import type { StreamRegistry } from './connections/streams.ts'
 import type { RenewalGate } from './connections/renewal-gate.ts'
 import type { HttpReply, HttpRequest } from './exchange.ts'
@@ -30,6 +31,8 @@ export interface EndpointCall {
 export interface HttpContext {
   readonly responder: Responder
   readonly streams: StreamRegistry
+  /** Absent if the server has no sockets. */
+  readonly connections?: Pick<ClientConnections, 'usage' | 'watches'>
   readonly renewals: RenewalGate
   readonly meter: RequestMeter
   readonly eventEncoders: ReturnType<typeof createEventEncoders>

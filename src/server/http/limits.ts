@@ -20,7 +20,7 @@ export const HTTP_LIMITS = {
   /** A connection with no traffic is closed after this time. It exceeds the maximum `timeout` parameter. */
   idleTimeoutMs: 90_000,
   /** The effective limit is lower if the process has too few file descriptors. */
-  connectionsMax: 10_000,
+  connectionsMax: 15_000,
   /** Connections that the kernel queues until they are accepted. Linux limits it to `net.core.somaxconn`. */
   backlog: 8_192,
   /** How long requests on established connections wait while a burst of new connections is accepted. */

@@ -3,12 +3,14 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../../api/errors.ts'
+import type { ClientIdentity } from '../../api/usage.ts'
 import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
 import type { Caller, TokenCredentials, NodeWithValues } from '../../node/facade.ts'
 import type { RequestRecord } from './responses/request-meter.ts'
 import type { CertificateLogin } from './connections/certificate-login.ts'
 import type { TrackedConnection } from './connections/connections.ts'
+import type { WatchConnections } from './connections/watch-connections.ts'
 import type { StoreService } from './store-service.ts'
 
 /** The measurements that a protocol handler records for one call. */
@@ -43,6 +45,8 @@ export interface ProtocolConnection {
   readonly login?: CertificateLogin | undefined
   /** The local URL to which the client connected. */
   readonly localUrl: string
+  /** The connection belongs in here while only watches keep it open. */
+  readonly watches: Pick<WatchConnections, 'add' | 'delete'>
   /** Marks the connection as recently used. Call it for every request. */
   used(): void
   /** Logs an unexpected exception and closes the connection. */
@@ -53,6 +57,8 @@ export interface ProtocolConnection {
 export interface GatewayStreamEvents {
   /** The stream ends without waiting for an event, so a client that has half-closed the connection still gets it. */
   readonly isFinite: boolean
+  /** Set if the stream only waits for changes. */
+  readonly watcher: ClientIdentity | undefined
   /** The client has closed the connection. */
   readonly onGone: () => void
   /** The server is shutting down, and the stream must end. */
@@ -77,7 +83,7 @@ export interface GatewayExchange {
   respondInChunks(json: ResponsePieces): void
   /**
    * Registers the stream. Call it before writing the first line. Throws OVERLOADED if the connection already has a
-   * stream.
+   * stream, or if there is no room for a watch.
    */
   listen(events: GatewayStreamEvents): void
   /** Sends the headers of a streaming response. */

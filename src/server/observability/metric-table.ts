@@ -169,6 +169,11 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
   ofNode('quorate_keys', 'Number of keys.', (node) => node.keys),
   ofNode('quorate_leases', 'Number of leases.', (node) => node.leases),
   ofNode('quorate_sessions', 'Number of client sessions.', (node) => node.sessions),
+  ofNode(
+    'quorate_tokens_expiring',
+    'Number of accounts whose last token is within 14 days, and within a sixth of its lifetime, of its expiry.',
+    (node) => node.expiringTokens,
+  ),
   ofNode('quorate_watches', 'Number of open watches on this node.', (node) => node.watches),
   {
     name: 'quorate_rejection_age_seconds',

@@ -35,6 +35,7 @@ interface Lease {
   readonly ttlMs: number
   readonly remainingMs: number
   readonly keyCount: number
+  readonly account?: string
 }
 
 interface Found {
@@ -217,7 +218,7 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
 const keyLink = (key: UiKey): ComponentChild => html`<a href=${`#/keys/?key=${encodeKey(key)}`}>${labelOf(key)}</a>`
 
 function LeaseRow({ lease, soleKey }: { lease: Lease; soleKey: UiKey | undefined }) {
-  const { id, ttlMs, remainingMs, keyCount } = lease
+  const { id, ttlMs, remainingMs, keyCount, account } = lease
   const [keys, setKeys] = useState<readonly UiKey[]>()
   const toggle = (): void => {
     if (keys !== undefined) setKeys(undefined)
@@ -235,7 +236,7 @@ function LeaseRow({ lease, soleKey }: { lease: Lease; soleKey: UiKey | undefined
     })
   return html`
     <tr>
-      <td class="number">${id}</td>
+      <td class="number">${id}${account !== undefined && html`<div class="hint">${account}</div>`}</td>
       <td>
         ${
           soleKey === undefined

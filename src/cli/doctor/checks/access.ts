@@ -37,6 +37,8 @@ function missingSection(node: NodeReport, { what, code, reason }: MissingSection
     return note(`${nameOf(node)} does not provide ${what}`, 'it runs an older release', 'upgrade it')
   const remedy =
     code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED' ? TOKEN : 'try again, and check the log of this node'
+  if (what === 'diagnostics')
+    return note(`${nameOf(node)} did not name its largest holders and expiring tokens`, reason, remedy)
   const parts = what === 'metrics' ? 'its disk, certificate, load and backups were' : 'the other members were'
   return problem(`${nameOf(node)} did not return its ${what}, so ${parts} not checked`, reason, remedy)
 }

@@ -1,7 +1,6 @@
 // Detects certificates and CAs that have expired or expire soon: those of the nodes, and those given to this command.
-import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../lib/duration.ts'
 import { expiresSoon, type Validity } from '../../../tls/validity.ts'
-import { nameOf, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
+import { nameOf, problem, roughly, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
 export const certificates: DoctorCheck = ({ answering, ownCertificates = [], nowMs }) => [
   ...answering.flatMap((node) => ofNode(node, nowMs)),
@@ -39,10 +38,4 @@ function expiry(subject: string, validity: Validity, nowMs: number, why: string,
   if (!expiresSoon(validity, nowMs)) return []
   const leftMs = validity.expiresAtMs - nowMs
   return [problem(leftMs <= 0 ? `${subject} has expired` : `${subject} expires in ${roughly(leftMs)}`, why, remedy)]
-}
-
-function roughly(ms: number): string {
-  if (ms >= 2 * DAY_MS) return `${Math.floor(ms / DAY_MS)} days`
-  if (ms >= 2 * HOUR_MS) return `${Math.floor(ms / HOUR_MS)} hours`
-  return ms >= 2 * MINUTE_MS ? `${Math.floor(ms / MINUTE_MS)} minutes` : 'less than 2 minutes'
 }

@@ -72,8 +72,9 @@ class HttpExchange implements GatewayExchange {
     this.#context.responder.jsonStream(this.#reply, 200, json)
   }
 
-  listen({ isFinite, onGone, onShutdown, onLoginExpired }: GatewayStreamEvents): void {
-    this.#registration = this.#context.streams.register(this.#request, { onGone, onDrain: onShutdown, onLoginExpired })
+  listen({ isFinite, watcher, onGone, onShutdown, onLoginExpired }: GatewayStreamEvents): void {
+    const handlers = { onGone, onDrain: onShutdown, onLoginExpired }
+    this.#registration = this.#context.streams.register(this.#request, handlers, watcher)
     if (!isFinite) allowIdle(this.#reply)
   }
 

@@ -48,6 +48,24 @@ export const statusEndpoints = [
   }),
   endpoint({
     method: 'GET',
+    path: '/v1/diagnostics',
+    operationId: 'getDiagnostics',
+    summary: 'List the largest holders of leases, watches and connections, and the accounts whose tokens expire soon',
+    permission: 'status',
+    responses: { 200: 'DiagnosticsAnswer' },
+    handle({ context: { connections }, responder, request, reply }) {
+      const found = responder.nodeFor(request).diagnostics()
+      const watching = connections?.watches.usage() ?? found.watches
+      const isFuller = watching.used / watching.limit > found.watches.used / found.watches.limit
+      responder.json(reply, 200, {
+        ...found,
+        watches: isFuller ? watching : found.watches,
+        connections: connections?.usage((socket) => responder.clientOf(socket)),
+      })
+    },
+  }),
+  endpoint({
+    method: 'GET',
     path: '/metrics',
     operationId: 'getMetrics',
     summary: 'Read the metrics of this node in the Prometheus text format',

@@ -3,6 +3,8 @@
 import type { Server } from 'node:http'
 import { createServer, Server as TcpServer, type AddressInfo, type Socket } from 'node:net'
 import type { FastifyBaseLogger } from 'fastify'
+import type { ResourceUsage } from '../../../api/json/diagnostics.ts'
+import { usageOf, type ClientIdentity } from '../../../api/usage.ts'
 import { containEvents } from '../../../lib/contain.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { AcceptBurst } from './accept-burst.ts'
@@ -11,6 +13,7 @@ import { containServer, type AbortConnection } from './faults.ts'
 import { closeLingering } from './lingering-close.ts'
 import { peekBytes, isHttp2Preface } from './protocol-detection.ts'
 import { responseOf } from './tracked-response.ts'
+import type { WatchConnections } from './watch-connections.ts'
 
 /** The state of a connection, as reported by the fast path, Node's server or the protocol handler. */
 export interface TrackedConnection {
@@ -28,6 +31,7 @@ export interface ClientConnectionsOptions {
   readonly server: Server
   readonly log: FastifyBaseLogger
   readonly burst: AcceptBurst
+  readonly watches: WatchConnections
   /** Returns the connection limit. It is polled because the operating system's limit can change. */
   readonly allowed: () => number
   /** Sends OVERLOADED to a new connection and closes it. */
@@ -90,6 +94,7 @@ class PendingConnection implements TrackedConnection {
 export class ClientConnections {
   readonly server: Server
   readonly burst: AcceptBurst
+  readonly watches: WatchConnections
   readonly #options: ClientConnectionsOptions
   readonly #states = new Map<Socket, TrackedConnection>()
   readonly #toNode: (socket: Socket) => void
@@ -110,6 +115,7 @@ export class ClientConnections {
     const { server } = options
     this.server = server
     this.burst = options.burst
+    this.watches = options.watches
     this.#options = options
     const listeners = server.listeners('connection') as ((socket: Socket) => void)[]
     this.#toNode = (socket) => {
@@ -121,6 +127,7 @@ export class ClientConnections {
     server.on('timeout', (socket: Socket) => this.expired(socket))
     server.once('listening', () => this.#start())
     this.#allowed = this.#readLimit()
+    this.watches.resize(this.#allowed, 0)
   }
 
   get size(): number {
@@ -129,6 +136,10 @@ export class ClientConnections {
 
   get isClosing(): boolean {
     return this.#isClosing
+  }
+
+  usage(clientOf: (socket: Socket) => ClientIdentity): ResourceUsage {
+    return usageOf(Array.from(this.#states.keys(), clientOf), this.#allowed)
   }
 
   /** Also accepts connections at another address, on the same port. */
@@ -238,7 +249,7 @@ export class ClientConnections {
     this.burst.onAccept()
     this.#contain(socket)
     if (++this.#acceptedCount % HTTP_LIMITS.acceptsPerCheck === 0) this.#checkLimit()
-    if (this.size >= this.#allowed) this.#evictIdle(this.size + 1 - this.#allowed)
+    if (this.size >= this.#allowed) this.#makeRoom()
     if (this.size >= this.#allowed) {
       this.#reject(socket)
       return
@@ -326,10 +337,36 @@ export class ClientConnections {
 
   #checkLimit(): void {
     this.#allowed = this.#readLimit()
+    this.watches.resize(this.#allowed, this.watches.isReduced ? this.#countBusy() : 0)
     if (this.size > this.#allowed) this.#evictIdle(this.size - this.#allowed)
     // Idle connections are not enough only if the limit was lowered. The connections whose streams end here become idle
     // and are closed at the next check.
     if (this.size > this.#allowed) this.#options.endStreams(this.size - this.#allowed)
+  }
+
+  #countBusy(): number {
+    let busy = 0
+    for (const [socket, { isIdle }] of this.#states) if (!isIdle && !this.watches.has(socket)) busy++
+    return busy
+  }
+
+  /** Watches give way only if too few connections are idle, so that a burst of calls does not affect them. */
+  #makeRoom(): void {
+    const sizeMax = this.#allowed - 1 - this.#extraEvictions
+    this.#evictIdle(this.size + 1 - this.#allowed)
+    if (this.size <= sizeMax) return
+    this.watches.resize(this.#allowed, this.#countBusy())
+    for (const socket of this.watches.excess(this.size - sizeMax)) this.#evict(socket as Socket)
+  }
+
+  get #extraEvictions(): number {
+    return Math.floor(this.#allowed / HTTP_LIMITS.acceptsPerCheck)
+  }
+
+  #evict(socket: Socket): void {
+    socket.destroy()
+    this.watches.delete(socket)
+    this.#ended(socket)
   }
 
   /**
@@ -340,10 +377,7 @@ export class ClientConnections {
     this.#warnOfLimit()
     const idle = [...this.#states].filter(([, states]) => states.isIdle)
     idle.sort(([, one], [, other]) => one.lastUse - other.lastUse)
-    for (const [socket] of idle.slice(0, count + Math.floor(this.#allowed / HTTP_LIMITS.acceptsPerCheck))) {
-      socket.destroy()
-      this.#ended(socket)
-    }
+    for (const [socket] of idle.slice(0, count + this.#extraEvictions)) this.#evict(socket)
   }
 
   #reject(socket: Socket): void {

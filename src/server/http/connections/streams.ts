@@ -3,12 +3,14 @@
 import { overloaded } from '../../../api/overload.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { RECONNECT_SPREAD_HEADER, REQUIRE_LEADER_HEADER } from '../../../api/headers.ts'
+import type { ClientIdentity } from '../../../api/usage.ts'
 import type { NodeInfo } from '../../../node/facade.ts'
 import { hasToken, loginOf } from './certificate-login.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { isTrue } from '../parsing/query.ts'
 import { microtask } from '../../../lib/microtask.ts'
 import type { FlatHeaders, HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
+import type { WatchConnections } from './watch-connections.ts'
 
 /** A registered stream. Call `leave` when it ends for any reason. */
 export interface StreamRegistration {
@@ -28,6 +30,11 @@ export class StreamRegistry {
   /** The callbacks that end the streams, oldest first. */
   readonly #streams = new Set<() => void>()
   readonly #counts = new WeakMap<HttpConnection, number>()
+  readonly #watches: WatchConnections | undefined
+
+  constructor(watches?: WatchConnections) {
+    this.#watches = watches
+  }
 
   get size(): number {
     return this.#streams.size
@@ -42,15 +49,17 @@ export class StreamRegistry {
   /**
    * Registers a stream until `leave` is called. `onGone` is called when the client disconnects. `onDrain` is called
    * when the stream must end because of a shutdown or the connection limit, and by default also when the client
-   * certificate with which it logged in expires.
+   * certificate with which it logged in expires. Pass `watcher` if the stream only waits for changes.
    */
   register(
     request: HttpRequest,
     handlers: { readonly onGone: () => void; readonly onDrain: () => void; readonly onLoginExpired?: () => void },
+    watcher?: ClientIdentity,
   ): StreamRegistration {
     const { connection } = request
     const count = this.#counts.get(connection) ?? 0
     if (count >= HTTP_LIMITS.streamsPerConnectionMax) throw overloaded('http-streams')
+    if (watcher !== undefined) this.#watches?.add(connection, watcher)
     this.#counts.set(connection, count + 1)
     request.record.isWaiting = true
     const { onGone, onDrain, onLoginExpired = onDrain } = handlers
@@ -60,6 +69,7 @@ export class StreamRegistry {
       if (isOver) return
       isOver = true
       ignoreExpiry?.()
+      this.#watches?.delete(connection)
       this.#streams.delete(onDrain)
       this.#counts.set(connection, (this.#counts.get(connection) ?? 1) - 1)
       connection.removeListener('close', gone)

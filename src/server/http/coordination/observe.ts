@@ -50,7 +50,8 @@ class ElectionStream {
   /** Starts with a read barrier, so that an observer that switches nodes never sees an older state than before. */
   start(options: NodeReadOptions): void {
     const { responder, streams } = this.#context
-    const registration = streams.register(this.#request, { onGone: () => this.#stop(), onDrain: () => this.#end() })
+    const handlers = { onGone: () => this.#stop(), onDrain: () => this.#end() }
+    const registration = streams.register(this.#request, handlers, this.#node.client())
     this.#leave = () => {
       this.#alive?.cancel()
       registration.leave()

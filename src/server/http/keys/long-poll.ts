@@ -60,10 +60,8 @@ class LongPoll {
     const { waitMs, options } = this.#wait
     const from = (entry === undefined ? after : Math.max(after, revision)) + 1
     this.#through = entry === undefined ? Math.min(after, revision) : revision
-    const registration = streams.register(this.#request, {
-      onGone: () => this.#stop(),
-      onDrain: () => this.#respondUnchanged(),
-    })
+    const handlers = { onGone: () => this.#stop(), onDrain: () => this.#respondUnchanged() }
+    const registration = streams.register(this.#request, handlers, responder.nodeFor(this.#request).client())
     const timer = afterDelay(waitMs, () => this.#respondUnchanged())
     this.#leave = () => {
       timer.cancel()

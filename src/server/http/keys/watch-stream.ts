@@ -48,13 +48,12 @@ export class WatchStream implements WatchSink {
   start(watch: NodeWatchRequest): void {
     this.#isSyncing = watch.wantsInitial
     this.#wantsHeartbeat = watch.wantsHeartbeat === true
-    const registration = this.#context.streams.register(this.#request, {
-      onGone: () => this.#stop(),
-      onDrain: () => this.#end(this.#resumeMark()),
-    })
+    const { responder, streams } = this.#context
+    const handlers = { onGone: () => this.#stop(), onDrain: () => this.#end(this.#resumeMark()) }
+    const registration = streams.register(this.#request, handlers, responder.nodeFor(this.#request).client())
     this.#leave = () => registration.leave()
     allowIdle(this.#reply)
-    this.#handle = this.#context.responder.valuesFor(this.#reply).watch(watch, this)
+    this.#handle = responder.valuesFor(this.#reply).watch(watch, this)
     if (this.#isOver) this.#handle.cancel()
   }
 

@@ -2,6 +2,7 @@
 // documents.
 import { Socket } from 'node:net'
 import { QuorateError } from '../../../api/errors.ts'
+import type { ClientIdentity } from '../../../api/usage.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
 import { MemoryBudget, type Reservation } from '../../budget/memory-budget.ts'
 import { writePieces, type ResponsePieces } from '../../budget/output.ts'
@@ -74,6 +75,7 @@ export class Responder {
   readonly memory: ResponseMemory
   readonly #host: BudgetHost
   readonly #credentials = new CredentialReader()
+  readonly #lastCredentials = new WeakMap<Caller, TokenCredentials>()
   readonly #resolveNode: NodeFor
   readonly #log: ResponderLog
   readonly #onAssertionFailure: (error: AssertionError) => void
@@ -111,7 +113,13 @@ export class Responder {
     caller: Caller | undefined,
     forwardedFor?: ForwardedFor,
   ): NodeWithValues {
+    if (credentials !== undefined && caller !== undefined) this.#lastCredentials.set(caller, credentials)
     return this.#resolveNode(credentials, caller, (error) => this.abort(caller, error), forwardedFor)
+  }
+
+  /** Identifies a connection by its latest token, or else by its certificate. */
+  clientOf(connection: Caller): ClientIdentity {
+    return this.#resolveNode(this.#lastCredentials.get(connection), connection).client()
   }
 
   /** Handles an exception that cannot be reported in a response: logs it and closes the connection. */

@@ -96,7 +96,7 @@ export const ROUTE_LOADS = {
   'POST /v3/{call}': [post('/v3/kv/range', { key: base64('big/2'), range_end: base64('big/6') })],
   ...emptyRoutes(
     'GET',
-    `/ /health /livez /readyz /version /metrics /ui/{file} /v1/openapi.json /v1/status /v1/cluster /v1/digest
+    `/ /health /livez /readyz /version /metrics /ui/{file} /v1/openapi.json /v1/status /v1/cluster /v1/digest /v1/diagnostics
     /v1/backup /v1/purge /v1/auth /v1/auth/self /v1/stores /v1/stores/{store} /v1/leases /v1/locks /v1/locks/{name}
     /v1/elections/{name}`,
   ),

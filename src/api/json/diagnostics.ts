@@ -1,0 +1,30 @@
+// The response body of /v1/diagnostics.
+import { count, list, object, optional, text, type Infer } from './shape.ts'
+
+export interface ResourceUsage extends Infer<typeof usage> {}
+const usage = object({
+  /** Can exceed the limit by its reserves. */
+  used: count,
+  limit: count,
+  /** The largest holders, in descending order. Each has an account, or else an address. */
+  holders: list(object({ account: optional(text), address: optional(text), count })),
+})
+
+export interface ExpiringToken extends Infer<typeof expiringToken> {}
+const expiringToken = object({
+  account: text,
+  /** 0 if it has expired. */
+  expiresInMs: count,
+})
+
+export interface Diagnostics extends Infer<typeof DiagnosticsAnswer> {}
+export const DiagnosticsAnswer = object({
+  /** The leases of the whole store. */
+  leases: usage,
+  /** The watches of this node, or the connections that they occupy if those are closer to their limit. */
+  watches: usage,
+  /** Each counts for the account that last used it. Absent if the node has no HTTP port. */
+  connections: optional(usage),
+  /** The accounts whose last token expires soon, most urgent first. */
+  expiringTokens: list<ExpiringToken>(expiringToken),
+})

@@ -1,0 +1,22 @@
+// Requests /v1/diagnostics, for which the public client has no method.
+import { DiagnosticsAnswer, type Diagnostics } from '../../api/json/diagnostics.ts'
+import { readRequest } from '../../client/connection/requests.ts'
+import { parserOf } from '../../client/connection/responses.ts'
+import { expecting, openCore } from '../../client/open-core.ts'
+import type { CommonOptions } from '../shared/data-options.ts'
+import { identityOf, type CommandContext } from '../shared/run-command.ts'
+
+export async function readDiagnostics(
+  { expected, signal }: CommandContext,
+  { timeout: timeoutMs, ca, cert, key, tokenFile }: CommonOptions,
+  url: string,
+): Promise<Diagnostics> {
+  const options = { endpoints: [url], timeoutMs, tls: { ca, cert, key }, sessions: false, followAdvertised: false }
+  const core = openCore({ ...options, ...identityOf(tokenFile) }, expecting({}, expected), {})
+  const request = readRequest('diagnostics', '/v1/diagnostics', parserOf(DiagnosticsAnswer), { takesTimeout: false })
+  try {
+    return await core.run(request, { signal }, url)
+  } finally {
+    await core.close()
+  }
+}
