@@ -15,7 +15,7 @@ interface AlertRule {
 const TOPICS = {
   Cluster: /leader|term|tolerance|voters|member|index|snapshots|peer|digest|stalled|recent/,
   Requests: /http|batch|write|read|watches|rejection|event_loop/,
-  Data: /revision|keys|deletion|leases|sessions|tokens/,
+  Data: /revision|keys|deletion|retained|leases|sessions|tokens/,
   'Disk and memory': /log|state|disk|cache|memory/,
   'Backups, certificates and versions': /backup|tls|build|version/,
 }

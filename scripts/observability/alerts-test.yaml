@@ -249,3 +249,21 @@ tests:
       - { series: 'process_start_time_seconds{job="a",instance="n1"}', values: '0x22 1350x10' }
     alert_rule_test:
       - { <<: *differ, eval_time: 25m }
+
+  - name: retained versions fill up, are compacted, and then deletions fill up
+    interval: 1m
+    input_series:
+      - { series: 'quorate_retained_room_bytes{job="a",instance="n1"}', values: '2e8x9 9e7x9 4e8x19' }
+      - { series: 'quorate_deletion_room_bytes{job="a",instance="n1"}', values: '6e7x29 2e6x9' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: QuorateRetentionFills }
+      - &retention
+        eval_time: 19m
+        alertname: QuorateRetentionFills
+        exp_alerts:
+          - exp_labels: { severity: info, job: a }
+            exp_annotations:
+              summary: The space for retained versions, or its part for deletions, is nearly full.
+              action: Move queues and bulk data to a separate store. "quorate compact" frees the space, but discards the history.
+      - { eval_time: 29m, alertname: QuorateRetentionFills }
+      - { <<: *retention, eval_time: 39m }

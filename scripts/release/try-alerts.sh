@@ -146,6 +146,12 @@ say "a client pipelines watches"
 for _ in {1..50}; do
   { printf 'GET /v1/watch?prefix=%s HTTP/1.1\r\nHost: localhost\r\n\r\n' a b; sleep 2; } >/dev/tcp/127.0.0.1/18760
 done &
+say "updates fill the space for retained versions"
+head -c 1M /dev/zero >document
+for value in @document updated; do
+  curl -skf -X PUT --data-binary "$value" 'https://127.0.0.1:18770/v1/kv/documents/[1-430]' >/dev/null
+  sleep 12
+done &
 say "a disk fills, and one member differs"
 for _ in {1..110}; do head -c 3000000 /dev/zero >>small/fill; sleep 4; done 2>/dev/null &
 sleep 50

@@ -1,6 +1,7 @@
 // Collects a node's statistics for the metrics endpoint. They are gathered on demand, so nothing here is on a hot path.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { deletionRoomBytes } from '../kv/history/deletion-index.ts'
+import { retainedRoomBytes } from '../kv/history/retained-versions.ts'
 import type { ClusterStatus } from '../api/json/status.ts'
 import type { Histogram } from '../lib/histogram.ts'
 import type { ClusterServices } from './cluster/cluster-services.ts'
@@ -32,6 +33,7 @@ export interface NodeStats {
   readonly appliedIndex: number
   readonly revision: number
   readonly compactRevision: number
+  readonly retainedRoomBytes: number
   readonly deletionRoomBytes: number | undefined
   readonly keys: number
   readonly leases: number
@@ -97,6 +99,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
     appliedIndex: applier.appliedIndex,
     revision: meta.revision,
     compactRevision: meta.compactRevision,
+    retainedRoomBytes: retainedRoomBytes(meta.retained),
     deletionRoomBytes: deletionRoomBytes(meta),
     keys: meta.liveKeys,
     leases: leaseCount,

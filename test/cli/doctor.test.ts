@@ -83,6 +83,13 @@ it.each([
   ])
 })
 
+it('does not blame deletions if updates have filled the space for retained versions', () => {
+  const n1 = { quorate_retained_room_bytes: 1_024, quorate_deletion_room_bytes: 1_024 }
+  expect(diagnose(nodesWith({ metrics: { n1 } }), NOW_MS)).toMatchObject([
+    { what: 'the space for retained versions is full' },
+  ])
+})
+
 const leaderless = (name) => ({ status: { name, leader: null }, cluster: undefined })
 
 const unseen = (code) => ({ what: 'metrics', code, reason: 'it says so' })

@@ -14,7 +14,6 @@ import { certificates } from './checks/certificates.ts'
 import { clocks } from './checks/clocks.ts'
 import { voterChange } from './checks/voter-change.ts'
 import { clusters } from './checks/clusters.ts'
-import { deletions } from './checks/deletions.ts'
 import { disks } from './checks/disks.ts'
 import { holders } from './checks/holders.ts'
 import { incidents } from './checks/incidents.ts'
@@ -25,6 +24,7 @@ import { members } from './checks/members.ts'
 import { readiness } from './checks/readiness.ts'
 import { reachability } from './checks/reachability.ts'
 import { divergence } from './checks/divergence.ts'
+import { retention } from './checks/retention.ts'
 import { slowness } from './checks/slowness.ts'
 import { stores } from './checks/stores.ts'
 import { tokens } from './checks/tokens.ts'
@@ -49,7 +49,7 @@ const CHECKS: readonly DoctorCheck[] = [
   load,
   limits,
   holders,
-  deletions,
+  retention,
   incidents,
   backups,
   stores,

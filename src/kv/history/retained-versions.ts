@@ -71,6 +71,8 @@ export const UNIT_BYTES = 256
 const WEIGHT_MAX = KV_LIMITS.retainedBytesMax / UNIT_BYTES
 const SHORT_LIVED_WEIGHT_MAX = KV_LIMITS.shortLivedBytesMax / UNIT_BYTES
 
+export const retainedRoomBytes = ({ weight }: RetentionMarks): number => Math.max(0, WEIGHT_MAX - weight) * UNIT_BYTES
+
 /** Estimates the number of retained versions of all keys, assuming small values. */
 export const estimateVersionCount = ({ weight }: RetentionMarks): number =>
   Math.floor((weight * UNIT_BYTES) / KV_LIMITS.versionOverheadBytes)
@@ -106,7 +108,7 @@ export const NO_VERSIONS: RetentionUpdate = { retained: undefined, step: undefin
  * Computes the retained versions after a put at `revision` replaces the value of `last`. `before` is the current list.
  *
  * A key's list grows only while its weight is below the free capacity of the global limit. Growing lists therefore
- * share the limit evenly, and some capacity always remains for other keys. Once a list cannot grow, each new version
+ * share the limit evenly, but many short lists can still use all of it. Once a list cannot grow, each new version
  * evicts the oldest ones.
  *
  * Retaining a version adds a few percent to the cost of a write, so short-lived values of busy keys are not retained.

@@ -161,6 +161,7 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
     'Revision up to which the history has been compacted.',
     (node) => node.compactRevision,
   ),
+  ofNode('quorate_retained_room_bytes', 'Space that is left for retained versions.', (node) => node.retainedRoomBytes),
   ofNode(
     'quorate_deletion_room_bytes',
     'Size of the largest deletion that can still be retained, under a prefix that has none yet.',

@@ -19,3 +19,9 @@ test('an expired lock is counted, but an expired key is not', async () => {
   await expect.poll(() => read('quorate_leases'), eventually).toBe(0)
   expect(await read('quorate_recent_expired_locks')).toBe(1)
 })
+
+test('a replaced value reduces the room for retained versions', async () => {
+  const before = await read('quorate_retained_room_bytes')
+  for (const body of ['x'.repeat(1_000), 'y']) await fetch(`${url}/v1/kv/document`, { method: 'PUT', body })
+  expect(before - (await read('quorate_retained_room_bytes'))).toBeGreaterThan(1_500)
+})

@@ -139,6 +139,17 @@ groups:
           summary: Prometheus is not scraping all nodes.
           action: Start the missing node, or add it to the scrape targets.
 
+      - alert: QuorateRetentionFills
+        # Each threshold is reached when about four fifths of its space are used.
+        expr: >-
+          min by (job, store) (quorate_retained_room_bytes) < 100 * 2^20
+          or min by (job, store) (quorate_deletion_room_bytes) < 2.5 * 2^20
+        for: 5m
+        labels: { severity: info }
+        annotations:
+          summary: The space for retained versions, or its part for deletions, is nearly full.
+          action: Move queues and bulk data to a separate store. "quorate compact" frees the space, but discards the history.
+
       - alert: QuorateUpgradeUnfinished
         expr: min by (job, store) (quorate_cluster_version_supported) > max by (job, store) (quorate_cluster_version)
         for: 7d

@@ -1,0 +1,30 @@
+// Detects that the store has no space left to retain earlier values or deletions.
+import { DELETION_SHARES_VERSION } from '../../../api/cluster-version.ts'
+import { note, type DoctorCheck } from '../check.ts'
+
+/** This is enough for about 50 small keys. */
+const ROOM_BYTES_MIN = 64 * 1_024
+
+export const retention: DoctorCheck = ({ answering, cluster }) => {
+  const isFull = (metric: string): boolean =>
+    answering.some(({ samples }) => (samples?.one(metric) ?? Infinity) < ROOM_BYTES_MIN)
+  const compact = 'quorate compact frees the space, but discards the history and all retained versions'
+  // Deletions use a part of this space, so they then have no room either.
+  if (isFull('quorate_retained_room_bytes'))
+    return [
+      note(
+        'the space for retained versions is full',
+        'a deletion, or a change of a key without retained versions, can be reverted only while it is in the full history',
+        `${compact}. Keep queues and bulk data in a separate store`,
+      ),
+    ]
+  if (!isFull('quorate_deletion_room_bytes')) return []
+  const isRaised = cluster === undefined || cluster.clusterVersion >= DELETION_SHARES_VERSION
+  return [
+    note(
+      'deletions are no longer retained',
+      'the space for deleted keys is used up, so a deletion can be reverted only while it is in the full history',
+      isRaised ? compact : `quorate upgrade finish doubles the space; ${compact}`,
+    ),
+  ]
+}
