@@ -103,7 +103,7 @@ export class ControlPlane {
       lostClusters: options.lostClusters ?? [],
       tokenMark: options.tokenMark,
       raft: driver.raft,
-      askLeader: (kind, body, timeoutMs) => this.#askLeader(kind, body, timeoutMs),
+      askLeader: (...request) => this.#askLeader(...request),
       transferLeadership: (to) => this.#transferAway(to),
     })
   }
@@ -149,7 +149,10 @@ export class ControlPlane {
   }
 
   changeMembers(order: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
-    const request = this.#members.order(order, timeoutMs)
+    return this.#trackMemberRequest(this.#members.order(order, timeoutMs))
+  }
+
+  #trackMemberRequest<T>(request: Promise<T>): Promise<T> {
     this.#pendingMemberRequests.add(request)
     return request.finally(() => this.#pendingMemberRequests.delete(request))
   }
@@ -210,7 +213,9 @@ export class ControlPlane {
         return this.#respond(() => this.#members.join(parseJoinRequest(body)))
       case 'members': {
         const { order, timeoutMs } = parseMemberRequest(body)
-        return this.#respond(() => this.changeMembers(order, timeoutMs))
+        // Nodes up to 0.9.0 do not follow a redirect.
+        if (!('followsRedirect' in (body as object))) return this.#respond(() => this.changeMembers(order, timeoutMs))
+        return this.#respond(() => this.#trackMemberRequest(this.#members.orderOrRedirect(order, timeoutMs)))
       }
       case 'state-sums':
         return { ...stateDigests(this.#ports.states, this.#driver.raft), isProgressing: this.#isProgressing() }
@@ -317,8 +322,8 @@ export class ControlPlane {
     kind: ControlKind,
     body: unknown,
     timeoutMs = REQUEST_TIMEOUT_MS + TRANSFER_TIMEOUT_MS,
+    leaderId = this.#driver.raft.leaderId,
   ): Promise<unknown> {
-    const { leaderId } = this.#driver.raft
     if (leaderId === undefined) throw noLeader()
     const response = await this.#ports.transport.control(leaderId, kind, body, timeoutMs).catch((error: unknown) => {
       throw new QuorateError(

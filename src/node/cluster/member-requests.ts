@@ -1,7 +1,7 @@
 // Handles membership requests from operators and from other nodes. Any node accepts them, and the leader decides.
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberChange, MemberRequest, MembersAnswer } from '../../api/json/members.ts'
-import type { RaftNode } from '../../raft/index.ts'
+import type { NodeId, RaftNode } from '../../raft/index.ts'
 import { bySuccession } from '../../raft/transfer.ts'
 import type { JoinRequest } from '../members/admission.ts'
 import type { Repair } from '../integrity/repair.ts'
@@ -32,7 +32,7 @@ export interface MemberRequestParts {
   readonly transport: Pick<PeerTransport, 'hello'>
   readonly clock: Clock
   readonly isFormed: () => boolean
-  readonly askLeader: (kind: ControlKind, body: unknown, timeoutMs: number) => Promise<unknown>
+  readonly askLeader: (kind: ControlKind, body: unknown, timeoutMs: number, leader?: NodeId) => Promise<unknown>
   readonly transferLeadership: (to: string) => Promise<void>
 }
 
@@ -43,6 +43,10 @@ export interface InitialMemberIdentity {
   readonly incarnation: string | undefined
 }
 
+interface Redirect {
+  readonly successor: NodeId
+}
+
 export class MemberRequests {
   readonly #parts: MemberRequestParts
 
@@ -50,14 +54,33 @@ export class MemberRequests {
     this.#parts = parts
   }
 
+  /** Serves an operator's request, on this node or through the leader. */
   async order(order: MemberRequest, withinMs: number): Promise<MembersAnswer> {
-    const { raft, membership, askLeader, clock } = this.#parts
+    const { clock } = this.#parts
+    const endMs = clock.now() + withinMs
+    let successor: NodeId | undefined
+    for (let attempt = 1; attempt <= ATTEMPTS_MAX + 1; attempt++) {
+      const result = await this.orderOrRedirect(order, endMs - clock.now(), successor)
+      if (!('successor' in result)) return result
+      successor = result.successor
+    }
+    throw noLeader()
+  }
+
+  /**
+   * A leader that the request removes hands over, and names its successor. It must not relay the request, because it
+   * would be disconnected before it could respond.
+   */
+  async orderOrRedirect(order: MemberRequest, withinMs: number, leader?: NodeId): Promise<MembersAnswer | Redirect> {
+    const { raft, roster, membership, askLeader, clock } = this.#parts
     const endMs = clock.now() + withinMs
     for (let attempt = 1; ; attempt++) {
       const timeoutMs = Math.max(1, endMs - clock.now())
       if (!raft.isLeader) {
-        const request = { order, timeoutMs: timeoutMs * LEADER_SHARE }
-        return (await askLeader('members', request, timeoutMs)) as MembersAnswer
+        if (attempt > 1 && raft.leaderId !== undefined) return { successor: raft.leaderId }
+        const request = { order, timeoutMs: timeoutMs * LEADER_SHARE, followsRedirect: true }
+        const asked = attempt > 1 || leader === roster.self.id ? undefined : leader
+        return (await askLeader('members', request, timeoutMs, asked)) as MembersAnswer | Redirect
       }
       if (order.action === 'distrust') return this.#distrust(order.names[0])
       if (order.action === 'cancel') return membership.cancel(timeoutMs)
