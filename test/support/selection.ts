@@ -34,7 +34,7 @@ export const ESSENTIAL_CLUSTER_TESTS = [
   ['durability', 'power-failures', 'exactly-once'],
   ['accounts', 'store-security'],
   ['upgrade*', 'store-upgrade'],
-  ['docs', 'examples', 'install', 'openapi'],
+  ['docs', 'examples', 'install', 'generated-clients/typescript'],
 ].flatMap((names) => names.map((name) => `test/system/cluster/${name}.test.ts`))
 
 /** Returns the files of a mode. Weekly files belong to none, and run only if the command line asks for them. */

@@ -8,7 +8,7 @@ import type { HttpContext, EndpointCall } from './context.ts'
 import { changeMetadataOf } from './parsing/change-metadata.ts'
 import { dedupOf } from './parsing/idempotency.ts'
 import { isQuorateError, type Responder } from './responses/responder.ts'
-import { checkBodyLength, readBody } from './parsing/body.ts'
+import { checkBodyLength, encodingError, readBody } from './parsing/body.ts'
 import { timeoutMs, fenceOf } from './parsing/query.ts'
 import { sendRejection, sendPreconditionFailed } from './responses/rejections.ts'
 import type { FlatHeaders, HttpReply, HttpRequest, RequestHeaders } from './exchange.ts'
@@ -100,7 +100,18 @@ export const unexpected = (result: CommandResult, command: string): Error =>
   new Error(`unexpected result of kind ${result.kind} for the command ${command}`)
 
 /** Calls `then` with the complete body. If the connection is lost first, the request has no effect. */
-export function afterBody(
+export const afterBody: typeof afterAnyBody = (context, request, reply, bytesMax, then) => {
+  const error = encodingError(request.headers)
+  if (error === undefined) return afterAnyBody(context, request, reply, bytesMax, then)
+  if (Number(request.headers['content-length']) > 0) throw error
+  afterAnyBody(context, request, reply, bytesMax, (body) => {
+    if (body.length > 0) throw error
+    then(body)
+  })
+}
+
+/** Like `afterBody`, but ignores the declared encodings. The body must not be stored. */
+export function afterAnyBody(
   { responder }: HttpContext,
   request: HttpRequest,
   reply: HttpReply,
@@ -130,7 +141,7 @@ export function afterOptionalBody(
 ): void {
   const { headers } = request
   const hasBody = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
-  if (hasBody) afterBody(context, request, reply, bytesMax, then)
+  if (hasBody) afterAnyBody(context, request, reply, bytesMax, then)
   else then()
 }
 

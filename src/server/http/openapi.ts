@@ -4,6 +4,7 @@ import * as schemas from '../../api/json/schemas.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { assert } from '../../lib/assert.ts'
 import type { DeclaredResponse, HttpEndpoint } from './endpoint.ts'
+import { MAY_BE_EMPTY, portable } from './openapi-portable.ts'
 import { ref, TEXT, type JsonSchema } from './parsing/json-fields.ts'
 import { KEY_ROUTE, pathParameterOf } from './parsing/target.ts'
 
@@ -61,9 +62,10 @@ function responsesOf(variants: readonly HttpEndpoint[]): object {
   }
   for (const endpoint of variants) {
     for (const [status, declared] of Object.entries(endpoint.responses)) {
-      const { description, json, types }: DeclaredResponse =
+      const { description, json, types, mayBeEmpty }: DeclaredResponse =
         typeof declared === 'string' ? { description: endpoint.summary, json: declared } : declared
       add(endpoint, Number(status), qualified(endpoint, description), contentOf(json, types))
+      if (mayBeEmpty) Object.assign(all[Number(status)]!, { [MAY_BE_EMPTY]: true })
     }
     for (const status of errorsOf(endpoint)) {
       const codes = Object.entries(ERRORS).filter(([, row]) => row.status === status)
@@ -139,10 +141,16 @@ function requestSchemasOf(routes: RouteTable): object {
 
 let cached: { readonly routes: RouteTable; readonly release: string; readonly text: string } | undefined
 
-/** Returns the serialized document. */
+/** Returns the document that a node serves. */
 export function openApiText(routes: RouteTable, release: string): string {
   if (cached?.routes === routes && cached.release === release) return cached.text
-  const text = JSON.stringify({
+  cached = { routes, release, text: JSON.stringify(portable(exactDescription(routes, release))) }
+  return cached.text
+}
+
+/** Describes the responses of this release only, so it allows no undeclared field. */
+export function exactDescription(routes: RouteTable, release: string): object {
+  return {
     openapi: '3.1.0',
     info: {
       title: 'Quorate',
@@ -167,7 +175,5 @@ export function openApiText(routes: RouteTable, release: string): string {
     },
     // The token is optional, because a cluster without accounts does not require one.
     security: [{ token: [] }, {}],
-  })
-  cached = { routes, release, text }
-  return text
+  }
 }

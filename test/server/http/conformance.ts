@@ -1,9 +1,9 @@
 // Validates every response against the OpenAPI description: its status, headers, media type and JSON fields. The
-// parameters of each successful request must be valid too.
+// parameters of each successful request must be valid too. The exact description rejects undeclared fields.
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { buildApp, type HttpApp, type HttpAppOptions } from '../../../src/server/http/app.ts'
 import type { FlatHeaders, HttpReply, HttpRequest } from '../../../src/server/http/exchange.ts'
-import { openApiText } from '../../../src/server/http/openapi.ts'
+import { exactDescription, openApiText } from '../../../src/server/http/openapi.ts'
 import { queryOf } from '../../../src/server/http/parsing/target.ts'
 import { ROUTES } from '../../../src/server/http/routes.ts'
 
@@ -12,13 +12,16 @@ interface DescribedOperation {
   readonly responses: Record<number, { headers?: object; content?: Record<string, { schema: object }> }>
 }
 
-const { paths, components } = JSON.parse(openApiText(ROUTES, '0').replaceAll('#/components/schemas/', '')) as {
+const parse = (text: string) => JSON.parse(text.replaceAll('#/components/schemas/', ''))
+const { paths, components } = parse(JSON.stringify(exactDescription(ROUTES, '0'))) as {
   paths: Record<string, Record<string, DescribedOperation>>
   components: { schemas: Record<string, object> }
 }
 // The published schema of errors is open, as RFC 9457 requires.
 const schemas = { ...components.schemas, Problem: { ...components.schemas['Problem'], additionalProperties: false } }
-const ajv = new Ajv2020({ schemas, strict: false, validateSchema: false, validateFormats: false })
+const LENIENT = { strict: false, validateSchema: false, validateFormats: false }
+const exact = new Ajv2020({ schemas, ...LENIENT })
+export const published = new Ajv2020({ schemas: parse(openApiText(ROUTES, '0')).components.schemas, ...LENIENT })
 
 /** Headers for framing, caching and browsers, and those that the description declares for all responses. */
 const GENERAL_HEADER =
@@ -38,13 +41,16 @@ export function violationsOf(
     .filter((name, at) => at % 2 === 0 && !GENERAL_HEADER.test(name) && !(name in (response.headers ?? {})))
     .map((name) => `undeclared header ${name}`)
   const validate = (what: string, schema: object, value: unknown): void => {
-    if (!ajv.validate(schema, value)) found.push(`invalid ${what}: ${JSON.stringify(ajv.errors)}`)
+    for (const ajv of [exact, published])
+      if (!ajv.validate(schema, value)) found.push(`invalid ${what}: ${JSON.stringify(ajv.errors)}`)
   }
   const query = new URLSearchParams(status < 300 ? queryOf(request.target) : '')
   for (const { name, schema } of operation.parameters) if (query.has(name)) validate(name, schema, query.get(name))
   const { content = {} } = response
   if (!headers.includes('Content-Type') || '*/*' in content) return found
   const type = headers[headers.indexOf('Content-Type') + 1]!.split(';')[0]!
+  const isStream = type === 'text/event-stream' || (type === 'application/x-ndjson' && request.method !== 'HEAD')
+  if (isStream && !headers.includes('no-store, no-transform')) found.push('a stream without no-transform')
   if (content[type] === undefined) found.push(`undeclared type ${type}`)
   else if (/[/+]json$/.test(type) && body !== '') validate('body', content[type].schema, JSON.parse(body))
   return found

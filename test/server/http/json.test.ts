@@ -1,5 +1,6 @@
 // JSON request bodies: ambiguous and malicious documents are rejected before their fields are validated.
 import { describe, expect, it } from 'vitest'
+import { encodingError } from '../../../src/server/http/parsing/body.ts'
 import { checkJsonType, parseJson } from '../../../src/server/http/parsing/json.ts'
 
 const parse = (text: string): unknown => parseJson(Buffer.from(text))
@@ -45,8 +46,7 @@ describe('a JSON body', () => {
   })
 })
 
-const check = (type?: string, encoding?: string): void =>
-  checkJsonType({ 'content-type': type, 'content-encoding': encoding })
+const check = (type?: string): void => checkJsonType({ 'content-type': type })
 
 describe('the content type of a JSON body', () => {
   const unsupported = expect.objectContaining({ code: 'UNSUPPORTED_MEDIA_TYPE' }) as Error
@@ -67,8 +67,8 @@ describe('the content type of a JSON body', () => {
 
   it('may not be combined with a content encoding other than identity', () => {
     for (const encoding of ['', 'identity', 'Identity, identity', undefined])
-      expect(() => check('application/json', encoding)).not.toThrow()
+      expect(encodingError({ 'content-encoding': encoding, 'transfer-encoding': 'Chunked' })).toBeUndefined()
     for (const encoding of ['gzip', 'identity, gzip'])
-      expect(() => check('application/json', encoding)).toThrow(unsupported)
+      expect(encodingError({ 'content-encoding': encoding })).toEqual(unsupported)
   })
 })

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ENDPOINTS } from '../../../src/server/http/routes.ts'
 import { openAccounts } from './accounts-harness.ts'
-import { violationsOf } from './conformance.ts'
+import { published, violationsOf } from './conformance.ts'
 import { compactAt, openApp } from './harness.ts'
 
 interface Document {
@@ -70,6 +70,35 @@ describe('the OpenAPI description', () => {
     await expect(lines.sort().join('')).toMatchFileSnapshot('operation-ids.txt')
   })
 
+  it('declares 64 bits for every integer, and no default that a generator could send', async () => {
+    JSON.parse((await describeApi()).text, (name, part) => {
+      if ([part?.type].flat().includes('integer')) expect(part.format, name).toBe('int64')
+      expect(name).not.toBe('default')
+      return part
+    })
+  })
+
+  it('allows new fields and error codes in responses, but not in requests', async () => {
+    const { schemas } = (await describeApi()).document.components
+    for (const [name, schema] of Object.entries(schemas))
+      expect(JSON.stringify(schema).includes('"additionalProperties":false'), name).toBe(name.endsWith('Request'))
+    const problem = { type: '', title: '', status: 400, detail: '', outcome: 'unknown', retryable: false }
+    expect(published.validate('Problem', { ...problem, code: 'OF_A_LATER_RELEASE' })).toBe(true)
+  })
+
+  it('describes the requests that earlier clients send, and the node still serves them', async () => {
+    const { app } = await openApp()
+    const txn = JSON.parse(
+      '{"if":[{"key":"a","version":0},{"key":"a","version":{"!=":1}}],"then":[{"put":{"key":"a","value":"1","ttl":30}}]}',
+    )
+    expect(published.validate('TxnRequest', txn)).toBe(true)
+    expect(published.validate('TxnRequest', { if: [{ key: 'a', version: { '<=': 1 } }] })).toBe(false)
+    expect((await app.server.inject({ method: 'POST', url: '/v1/txn', payload: txn })).json().succeeded).toBe(true)
+    const put = await app.server.inject({ method: 'PUT', url: '/v1/kv/a?prev=true&timeout=5s', payload: '2' })
+    expect(put.json()).toMatchObject({ prev: { value: '1' } })
+    expect((await app.server.inject('/v1/kv?limit=100&consistency=linearizable')).json().count).toBe(1)
+  })
+
   it('references only schemas that it defines', async () => {
     const { document, text } = await describeApi()
     const names = [...text.matchAll(/"\$ref":"#\/components\/schemas\/(\w+)"/g)].map((match) => match[1]!)
@@ -98,6 +127,25 @@ describe('every endpoint', () => {
         })
       }
   })
+
+  it.each([{ 'content-encoding': 'gzip' }, { 'transfer-encoding': 'gzip, chunked' }])(
+    'rejects %j exactly if it uses the body',
+    async (headers) => {
+      const { app } = await openApp()
+      for (const { method, path, parameters = {}, body } of ENDPOINTS.filter((one) => one.method !== 'GET')) {
+        const query = new URLSearchParams(Object.entries(NEEDED).filter(([name]) => name in parameters))
+        const url = `${urlOf(path)}?${query.toString()}`
+        const type = body?.kind === 'raw' ? body.type : 'application/json'
+        const response = await app.server.inject({
+          method,
+          url,
+          headers: { ...headers, 'content-type': type },
+          payload: '{}',
+        })
+        expect.soft(response.statusCode === 415, `${method} ${url}`).toBe(body?.kind === 'raw' || body?.kind === 'json')
+      }
+    },
+  )
 
   it('requires a token and a permission exactly if it declares so', async () => {
     const accounts = await openAccounts()

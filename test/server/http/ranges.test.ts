@@ -240,7 +240,7 @@ describe('a streamed listing', () => {
       headers.get('content-type'),
       headers.get('quorate-revision'),
       headers.get('cache-control'),
-    ]).toEqual([200, 'application/x-ndjson; charset=utf-8', '9', 'no-store'])
+    ]).toEqual([200, 'application/x-ndjson; charset=utf-8', '9', 'no-store, no-transform'])
     const lines = (await connection.streamEnd()).trimEnd().split('\n')
     expect(lines.map((line) => (JSON.parse(line) as { key: string }).key)).toEqual([
       'a/6',

@@ -105,7 +105,7 @@ describe('a watch', () => {
       headers.get('content-type'),
       headers.get('cache-control'),
       headers.get('quorate-revision'),
-    ]).toEqual([200, 'text/event-stream; charset=utf-8', 'no-store', '1'])
+    ]).toEqual([200, 'text/event-stream; charset=utf-8', 'no-store, no-transform', '1'])
     await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a/1', payload: 'one' })
     await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/b', payload: 'other' })
     await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv/a/1' })

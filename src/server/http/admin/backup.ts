@@ -5,6 +5,7 @@ import { writeBackup } from '../../../backup/format/frames.ts'
 import { preambleOf } from '../../../backup/format/preamble.ts'
 import type { StateCopy } from '../../../node/facade.ts'
 import type { HttpContext } from '../context.ts'
+import { UNTRANSFORMED } from '../responses/line-streams.ts'
 import type { StreamRegistration } from '../connections/streams.ts'
 import { endpoint } from '../endpoint.ts'
 import type { HttpReply } from '../exchange.ts'
@@ -49,7 +50,7 @@ async function send(
   const preamble = preambleOf({ ...metadata, term, index, revision, digest, keys, members, lostClusters })
   try {
     const headers = responder.head(revision)
-    headers.push('Content-Type', 'application/octet-stream', 'Cache-Control', 'no-store')
+    headers.push('Content-Type', 'application/octet-stream', ...UNTRANSFORMED)
     headers.push('Content-Disposition', `attachment; filename="${member}-${revision}.backup"`)
     if (sink.reply.request.method === 'HEAD') return responder.finish(sink.reply, 200, headers, undefined)
     sink.reply.request.record.responded()

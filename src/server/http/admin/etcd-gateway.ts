@@ -5,7 +5,7 @@ import type { Reservation } from '../../budget/memory-budget.ts'
 import type { ResponseOutput, ResponsePieces } from '../../budget/output.ts'
 import { asBuffer } from '../../../lib/bytes.ts'
 import type { Caller } from '../../../node/facade.ts'
-import { afterBody } from '../commands.ts'
+import { afterAnyBody } from '../commands.ts'
 import { allowIdle, type StreamRegistration } from '../connections/streams.ts'
 import { localUrl } from '../connections/local-url.ts'
 import type { HttpContext } from '../context.ts'
@@ -27,7 +27,8 @@ export const gatewayEndpoint = endpoint({
   handle({ context, request, reply }) {
     const { gateway } = context.services
     if (gateway === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve the etcd API.')
-    afterBody(context, request, reply, HTTP_LIMITS.gatewayBytesMax, (body) =>
+    // A compressed body fails as invalid JSON, in the gateway's own format.
+    afterAnyBody(context, request, reply, HTTP_LIMITS.gatewayBytesMax, (body) =>
       gateway.respond(new HttpExchange(context, request, reply, asBuffer(body).toString())),
     )
   },

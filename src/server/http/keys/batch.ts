@@ -32,7 +32,7 @@ import * as param from '../parsing/parameters.ts'
 import { integerHeader, timeoutMs } from '../parsing/query.ts'
 import { executeBatch, executeSnapshot, type BatchCallback, type SnapshotReads } from './batch-execution.ts'
 import { afterFormattedBody } from '../commands.ts'
-import { rejectEncoding, wrongMediaType } from '../parsing/body.ts'
+import { wrongMediaType } from '../parsing/body.ts'
 import type { Responder } from '../responses/responder.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { FlatHeaders, HttpReply, HttpRequest, RequestHeaders } from '../exchange.ts'
@@ -76,7 +76,6 @@ export const batchEndpoint = endpoint({
 function checkBatchType(headers: RequestHeaders): void {
   const type = headers['content-type']
   if (type?.split(';', 1)[0]!.trim().toLowerCase() !== BATCH_MEDIA_TYPE) throw wrongMediaType(BATCH_MEDIA_TYPE, type)
-  rejectEncoding(headers['content-encoding'])
 }
 
 /** Computes additional response headers from the results. */

@@ -11,7 +11,6 @@ import type { NodeReadResult, NodeReadOptions } from '../../../node/facade.ts'
 import { endpoint } from '../endpoint.ts'
 import * as param from '../parsing/parameters.ts'
 import { proposeToAnyRevision } from './any-revision.ts'
-import { rejectEncoding } from '../parsing/body.ts'
 import { afterBody, afterOptionalBody, propose, type ResultHandler } from '../commands.ts'
 import { checkReadConditions, writeCondition } from '../parsing/conditions.ts'
 import type { HttpContext, EndpointCall } from '../context.ts'
@@ -124,8 +123,8 @@ export const keyEndpoints = [
     },
     body: { kind: 'raw', type: '*/*', description: 'The value, of any content type' },
     responses: {
-      200: { description: 'Replaced. Without prev, the body is empty', json: 'PutAnswer' },
-      201: { description: 'Created. Without prev, the body is empty', json: 'PutAnswer' },
+      200: { description: 'Replaced. Without prev, the body is empty', json: 'PutAnswer', mayBeEmpty: true },
+      201: { description: 'Created. Without prev, the body is empty', json: 'PutAnswer', mayBeEmpty: true },
     },
     responseHeaders: { ETag: 'The new revision' },
     errors: [404],
@@ -172,7 +171,7 @@ export const keyEndpoints = [
     responses: { 200: 'AddAnswer' },
     handle(call) {
       const by = summand(call.query)
-      change(call, (key, condition) => ({ op: 'add', key, by, condition }))
+      change(call, afterOptionalBody, (key, condition) => ({ op: 'add', key, by, condition }))
     },
   }),
   endpoint({
@@ -189,7 +188,7 @@ export const keyEndpoints = [
     responseHeaders: { ETag: 'With append: the new revision' },
     handle(call) {
       if (!flag(call.query, 'append')) throw missingOperation()
-      change(call, (key, condition, value) => ({ op: 'append', key, value, condition }))
+      change(call, afterBody, (key, condition, value) => ({ op: 'append', key, value, condition }))
     },
   }),
 ]
@@ -197,10 +196,11 @@ export const keyEndpoints = [
 /** Proposes a write to the key in the path, with the request's fence, change metadata and idempotency key. */
 function change(
   { context, responder, request, reply, subject, query }: EndpointCall,
+  receive: typeof afterOptionalBody,
   commandOf: (key: KeyString, condition: Condition, body: Uint8Array) => KeyCommand,
 ): void {
   const options = writeOptions(request.headers, query)
-  afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body = EMPTY_BYTES) => {
+  receive(context, request, reply, WIRE_LIMITS.valueBytesMax, (body = EMPTY_BYTES) => {
     const command = { ...commandOf(subject, options.condition, body), ...options.rest, ...dedupOf(request, body) }
     write(responder, request, reply, command, options)
   })
@@ -356,9 +356,8 @@ function summand(parameters: QueryParameters): bigint {
   return by
 }
 
-/** Returns the content type to store. Rejects an encoded or partial body, which would not be the actual value. */
+/** Returns the content type to store. Rejects a partial body, which would not be the actual value. */
 function contentTypeOf(headers: RequestHeaders): string {
-  rejectEncoding(headers['content-encoding'])
   if (headers['content-range'] !== undefined)
     throw new QuorateError('BAD_REQUEST', 'Content-Range is not supported: a PUT replaces the whole value.')
   const type = headers['content-type']

@@ -11,7 +11,7 @@ import type { HttpContext } from '../context.ts'
 import { isQuorateError, type Responder } from '../responses/responder.ts'
 import { listedTtlMs, prefixText, type EntryShape } from '../responses/entry-json.ts'
 import { jsonFormat, ListingJson } from '../responses/listing-json.ts'
-import { escapeLineBreaks, streamTypeOf } from '../responses/line-streams.ts'
+import { escapeLineBreaks, streamTypeOf, UNTRANSFORMED } from '../responses/line-streams.ts'
 import { stalenessHeaders } from '../parsing/read-options.ts'
 import type { StreamRegistration } from '../connections/streams.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
@@ -110,12 +110,5 @@ async function send(
 
 function headersOf(responder: Responder, { revision, listedRevision, stalenessMs }: ReservedStream): string[] {
   const headers = responder.head(Math.max(revision, listedRevision))
-  return [
-    ...headers,
-    'Content-Type',
-    streamTypeOf(NDJSON),
-    'Cache-Control',
-    'no-store',
-    ...stalenessHeaders(stalenessMs),
-  ]
+  return [...headers, 'Content-Type', streamTypeOf(NDJSON), ...UNTRANSFORMED, ...stalenessHeaders(stalenessMs)]
 }

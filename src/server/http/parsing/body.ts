@@ -118,14 +118,18 @@ export const wrongMediaType = (expected: string, type = ''): QuorateError =>
     `Content-Type must be ${expected}${type === '' ? '' : `, not ${JSON.stringify(type.slice(0, 64))}`}.`,
   )
 
-/**
- * Rejects compressed bodies, which the server does not decode. An empty header, or one that lists only `identity`, is
- * accepted.
- */
-export function rejectEncoding(header: string | undefined): void {
-  if (header === undefined || /^(?:identity|[\s,])*$/i.test(header)) return
-  throw new QuorateError(
+/** The server decodes no compressed body. Returns the error for one that is not empty. */
+export function encodingError(headers: RequestHeaders): QuorateError | undefined {
+  const content = headers['content-encoding']
+  if (content !== undefined && !/^(?:identity|[\s,])*$/i.test(content)) return unsupported('Content-Encoding', content)
+  const transfer = headers['transfer-encoding']
+  if (transfer === undefined || /^(?:chunked|identity|[\s,])*$/i.test(transfer)) return undefined
+  return unsupported('Transfer-Encoding', transfer)
+}
+
+function unsupported(header: string, value: string): QuorateError {
+  return new QuorateError(
     'UNSUPPORTED_MEDIA_TYPE',
-    `Content-Encoding ${JSON.stringify(header.slice(0, 64))} is not supported; send the body without an encoding.`,
+    `${header} ${JSON.stringify(value.slice(0, 64))} is not supported; send the body without an encoding.`,
   )
 }

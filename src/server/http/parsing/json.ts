@@ -4,7 +4,7 @@
 import { messageOf } from '../../../lib/errors.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { countMembers, scanJson } from '../../../lib/json-members.ts'
-import { rejectEncoding, wrongMediaType } from './body.ts'
+import { wrongMediaType } from './body.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 
 /** This decoder strips a byte-order mark. */
@@ -19,13 +19,9 @@ const invalid = (detail: string): QuorateError => new QuorateError('BAD_REQUEST'
 const JSON_TYPES =
   /^(?:|application\/(?:json|x-www-form-urlencoded)[ \t]*(?:;.*)?|text\/plain[ \t]*;[ \t]*charset="?utf-8"?[ \t]*)$/i
 
-export function checkJsonType(headers: {
-  readonly 'content-type'?: string | undefined
-  readonly 'content-encoding'?: string | undefined
-}): void {
+export function checkJsonType(headers: { readonly 'content-type'?: string | undefined }): void {
   const type = headers['content-type']
   if (type !== undefined && !JSON_TYPES.test(type)) throw wrongMediaType('application/json', type)
-  rejectEncoding(headers['content-encoding'])
 }
 
 /** An empty body is treated as an empty object. */

@@ -15,3 +15,6 @@ const escapeOf = (character: string): string => `\\u${character.charCodeAt(0).to
 
 /** Takes JSON text. In Python's requests and httpx, `iter_lines` would otherwise split a line inside a string. */
 export const escapeLineBreaks = (json: string): string => json.replace(LINE_BREAKS, escapeOf)
+
+/** Headers for every stream. A compressing proxy would otherwise hold its data back until a buffer is full. */
+export const UNTRANSFORMED = ['Cache-Control', 'no-store, no-transform'] as const

@@ -15,7 +15,7 @@ import { abortResponse } from '../connections/connections.ts'
 import { responseOf } from '../connections/tracked-response.ts'
 import type { ForwardedFor } from '../connections/trusted-proxies.ts'
 import { CredentialReader } from '../parsing/credentials.ts'
-import { streamTypeOf } from './line-streams.ts'
+import { streamTypeOf, UNTRANSFORMED } from './line-streams.ts'
 import { jsonChunks } from './json-chunks.ts'
 import { problem, problemOf, retryHeaders, type Problem } from './problems.ts'
 import { ResponseMemory } from './response-memory.ts'
@@ -218,7 +218,7 @@ export class Responder {
   /** Sends the headers of an event stream. The caller writes the events and ends the response. */
   beginEvents(reply: HttpReply, type: string, extra: FlatHeaders = []): void {
     const headers = [...this.head(undefined), ...extra]
-    headers.push('Content-Type', streamTypeOf(type), 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff')
+    headers.push('Content-Type', streamTypeOf(type), ...UNTRANSFORMED, 'X-Content-Type-Options', 'nosniff')
     // nginx would otherwise hold the events back until its buffer is full.
     headers.push('X-Accel-Buffering', 'no')
     // The stream ends when the certificate expires, and it is then too late to announce the end of the connection.
