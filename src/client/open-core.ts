@@ -10,6 +10,7 @@ import { checkEjectedEndpoints } from './connection/health-check.ts'
 import { Timing } from './connection/timing.ts'
 import { DEFAULTS, type ClientOptions } from './options/options.ts'
 import { SessionWriter } from './sessions/session-writer.ts'
+import { ServingStore } from './connection/serving-store.ts'
 import { RespondingStore, type ExpectedStore } from './connection/store-tracking.ts'
 import { withToken } from './connection/token.ts'
 import { SYSTEM_CLOCK, type ClientClock, type Transport } from './connection/transport.ts'
@@ -55,6 +56,7 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
     processName: ports.processName ?? processName(),
     abortListeners: new AbortListeners(),
     store: new RespondingStore(expected?.identity),
+    servingStore: new ServingStore(expected?.identity),
   }
   const core = new ClientCore(context, prng.fork('ids'), {
     name: options.name ?? '',

@@ -327,12 +327,23 @@ describe('the client', () => {
     expect(paths.length).toBeLessThanOrEqual(14)
   })
 
-  test('follows only the cluster that responded first', async () => {
+  test('ignores the members of another cluster while its own responds', async () => {
     const client = await following()
-    for (const name of ['a', 'b', 'c']) network[url(name)] = node(name, { clusterId: 'two' })
+    for (const name of ['a', 'b', 'c']) {
+      const [own, other] = [node(name), node(name, { clusterId: 'two' })]
+      network[url(name)] = (request) => (name === 'c' && request.path === '/version' ? own : other)(request)
+    }
     join('d', url('d'), node('d', { clusterId: 'two' }))
     await pass(3 * MINUTE)
     expect(client.endpoints).toEqual(['a', 'b', 'c'].map(url))
+  })
+
+  test.each(['abc', 'ade'])('finds the members %s of a restored cluster, even while idle', async (names) => {
+    const client = await following({ endpoints: url('a') })
+    for (const name of 'abc') leave(name)
+    for (const name of names) join(name, url(name), node(name, { clusterId: 'two' }))
+    await pass(2 * MINUTE)
+    expect(client.endpoints).toEqual(names.split('').map(url))
   })
 
   test('keeps using a gateway that rejects the member listing', async () => {

@@ -7,6 +7,7 @@ import type { Endpoint } from './endpoints.ts'
 import type { ClientRequest } from './requests.ts'
 import { nodeHeaders, ResponseError, storeRevision, type AttemptFailure } from './responses.ts'
 import { isEndpointDown, type RequestKind } from './retry-policy.ts'
+import type { RequestFacts, ResponseHead } from './serving-store.ts'
 import { SLOW_MS } from './timing.ts'
 import {
   Cancellation,
@@ -30,6 +31,8 @@ export interface AttemptOptions {
   readonly isProbe?: boolean | undefined
   /** No call of the application waits for the request, so it is not sent in its async context. Default: `isProbe`. */
   readonly isDetached?: boolean | undefined
+  /** Makes a single attempt, at this endpoint. */
+  readonly only?: Endpoint | undefined
 }
 
 /**
@@ -37,11 +40,15 @@ export interface AttemptOptions {
  * generation, where they would keep the call and its batch alive (see
  * src/lib/README.md#short-lived-objects).
  */
-export class Attempt implements RequestProgress {
+export class Attempt implements RequestProgress, RequestFacts {
   readonly endpoint: Endpoint
   readonly cancellation = new Cancellation()
   /** No call of the application waits for it. */
   readonly isDetached: boolean
+  readonly isProbe: boolean
+  readonly isPinned: boolean
+  readonly isLastResort: boolean
+  skipsTokenCheck = false
   onOverdue: (() => void) | undefined
   /** It has been silent for so long that another attempt follows. */
   isOverdue = false
@@ -54,15 +61,20 @@ export class Attempt implements RequestProgress {
   /** When it started, or last made progress. */
   heardAtMs: number
   readonly #context: CallContext
-  readonly #isProbe: boolean
   /** When it started, not counting the wait for DNS. */
   #startedMs: number
   #hasSucceeded = false
 
-  constructor(context: CallContext, endpoint: Endpoint, { isProbe = false, isDetached = isProbe }: AttemptOptions) {
+  constructor(
+    context: CallContext,
+    endpoint: Endpoint,
+    { isProbe = false, isDetached = isProbe, only }: AttemptOptions,
+  ) {
     this.#context = context
     this.endpoint = endpoint
-    this.#isProbe = isProbe
+    this.isProbe = isProbe
+    this.isPinned = only !== undefined && !isProbe
+    this.isLastResort = endpoint.rejectsToken
     this.isDetached = isDetached
     this.heardAtMs = this.#startedMs = context.clock.now()
   }
@@ -85,6 +97,8 @@ export class Attempt implements RequestProgress {
 
   #address(request: AttemptRequest): TransportRequest {
     const { path, query } = request
+    const isAnonymous = path === '/version'
+    this.skipsTokenCheck = isAnonymous || request.headers['quorate-store'] !== undefined
     return {
       endpoint: this.endpoint.origin,
       method: request.method,
@@ -93,7 +107,7 @@ export class Attempt implements RequestProgress {
       body: request.body,
       cancellation: this.cancellation,
       isApart: request.isApart,
-      isAnonymous: path === '/version',
+      isAnonymous,
       isBackground: request.isBackground,
       avoidsIdleConnection: request.avoidsIdleConnection,
       progress: this,
@@ -127,20 +141,25 @@ export class Attempt implements RequestProgress {
 
   // Reports from the call or object
 
-  /** Updates the node names, the leader, the store and its last revision from the headers of a response. */
-  responded(response: Pick<TransportResponse, 'headers'>): void {
+  /**
+   * Updates the node names, the leader, the store and its last revision from the headers of a response. Throws if the
+   * endpoint leads to a store that is not the client's.
+   */
+  responded(response: ResponseHead): void {
     this.hasResponse = true
-    if (this.#isProbe) return
-    const { endpoints, store } = this.#context
+    const { endpoints, store, servingStore } = this.#context
+    const isAdopted = servingStore.check(response, this, endpoints.all)
+    if (this.isProbe) return
     const seen = nodeHeaders(response)
     if (seen !== undefined) endpoints.observe(this.endpoint, seen)
+    if (!isAdopted) return
     store.observe(response)
     store.observeRevision(storeRevision(response) ?? 0)
   }
 
   /** Omit `request` if the time says nothing about the cluster's latency, as for a long poll. */
   succeeded(request?: ClientRequest<unknown>): void {
-    if (this.#isProbe) return
+    if (this.isProbe) return
     this.#hasSucceeded = true
     const { timing, endpoints } = this.#context
     if (request !== undefined) {
@@ -152,7 +171,7 @@ export class Attempt implements RequestProgress {
 
   failed({ kind, message }: AttemptFailure): void {
     if (kind === 'not-sent' || this.ageMs <= SLOW_MS) this.hasConnected = false
-    if (this.#isProbe) return
+    if (this.isProbe) return
     const { endpoints, clock } = this.#context
     if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message)
     // The end of a stream is no new sign of life.

@@ -2,6 +2,7 @@
 import type { Prng } from '../../lib/prng.ts'
 import type { AbortListeners } from './abort-listeners.ts'
 import type { Endpoints } from './endpoints.ts'
+import type { ServingStore } from './serving-store.ts'
 import type { RespondingStore } from './store-tracking.ts'
 import type { Timing } from './timing.ts'
 import type { ClientClock, Transport } from './transport.ts'
@@ -17,4 +18,5 @@ export interface CallContext {
   /** The host name and process ID, used as the default lock owner. */
   readonly processName: string
   readonly store: RespondingStore
+  readonly servingStore: ServingStore
 }

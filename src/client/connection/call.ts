@@ -14,7 +14,7 @@ import type { CallContext } from './call-context.ts'
 import { CallFailures, type StopReason } from './call-failures.ts'
 import { Deadline } from './deadline.ts'
 import { whenSilent } from './early-hedge.ts'
-import type { Endpoint, Route } from './endpoints.ts'
+import type { Route } from './endpoints.ts'
 import type { ClientRequest } from './requests.ts'
 import { Retries } from './retries.ts'
 import { decide, type RetryDecision } from './retry-policy.ts'
@@ -27,8 +27,6 @@ export interface CallSettings extends AttemptOptions {
   /** A timeout in milliseconds, a deadline that is already running, or undefined for the client's default. */
   readonly timeout: Deadline | number | undefined
   readonly signal: AbortSignal | undefined
-  /** Makes a single attempt, at this endpoint. */
-  readonly only?: Endpoint | undefined
   /** Starts at the client's node for background requests, instead of the leader. */
   readonly usesHome?: boolean | undefined
 }

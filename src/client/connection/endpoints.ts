@@ -25,6 +25,8 @@ export interface Endpoint {
   isEjected: boolean
   /** When it last passed a health check. */
   checkedAtMs: number
+  /** It leads to a store that has not served the client, and has rejected its token. */
+  rejectsToken: boolean
 }
 
 /** What a node reports about itself and its leader in response headers. */
@@ -71,8 +73,8 @@ export class Endpoints {
   /** The store to which the term belongs. The terms of a re-created cluster start again. */
   #storeId: string | undefined
   /**
-   * Called when a node responds for the first time, when an endpoint starts failing, and when the leader has no known
-   * endpoint.
+   * Called when a node responds for the first time, when an endpoint starts failing, when the store changes, and when
+   * the leader has no known endpoint.
    */
   onChange: (() => void) | undefined
   /** Called when `connection` or `leaderName` changes. */
@@ -186,7 +188,10 @@ export class Endpoints {
       return
     }
     if (headers.storeId !== undefined && headers.storeId !== this.#storeId) {
-      if (this.#storeId !== undefined) this.#term = -1
+      if (this.#storeId !== undefined) {
+        this.#term = -1
+        this.onChange?.()
+      }
       this.#storeId = headers.storeId
     }
     // The presumed leader is trusted even if it reports a lower term, because older nodes do not name their store.
@@ -293,4 +298,5 @@ export const newEndpoint = (url: string, facts: { name?: string; isProvisional?:
   downUntilMs: 0,
   isEjected: false,
   checkedAtMs: -Infinity,
+  rejectsToken: false,
 })
