@@ -150,7 +150,10 @@ function kill(clock: ProcessClock, server: MemoryServer, transport: PeerTranspor
   disk.crash()
 }
 
-async function openStates({ disk, members, logger }: OpenMemberOptions, clock: ProcessClock): Promise<StateStorage> {
+export async function openStates(
+  { disk, members, logger }: Pick<OpenMemberOptions, 'disk' | 'members' | 'logger'>,
+  clock: ProcessClock,
+): Promise<StateStorage> {
   const voters = members.map(({ id }) => id)
   const configuration: ClusterConfiguration = {
     members,

@@ -1,12 +1,13 @@
 // Leases with automatic keep-alives. The client considers a lease lost once 90% of its TTL has passed since the last
 // successful request was sent, so the lease's signal is aborted before the store can expire it.
+import { isOtherStore } from '../../api/store-identity.ts'
 import type { ClientCore } from '../core.ts'
 import { hasCode, isOutage, Supervisor } from '../connection/supervisor.ts'
 import type { ClientClock } from '../connection/transport.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkOptions, toleratedOptions } from '../options/option-checks.ts'
 import type { CallOptions } from '../options/options.ts'
-import { setIssuer } from '../errors/issuer.ts'
+import { issuerOf, setIssuer } from '../errors/issuer.ts'
 import {
   grant,
   KEEP_ALIVE_MS_MAX,
@@ -52,7 +53,7 @@ export class Lease {
   #timer: { cancel(): void } | undefined
   #ending: { readonly why: string; readonly cause: unknown } | undefined
 
-  /** With `needsKey`, the lease is lost as soon as a renewal finds no key attached to it. */
+  /** With `needsKey`, the lease is lost as soon as a renewal finds no key attached to it, or another store. */
   constructor(core: ClientCore, term: LeaseTerm, needsKey = false) {
     this.#core = core
     this.#term = term
@@ -125,6 +126,9 @@ export class Lease {
       // After a blocked event loop, a late response can be handled before the timer that checks the expiry.
       if (hasLapsed) this.#end(NOT_RENEWED)
       else if (needsKey && hasKeys === false) this.#end('the key of the permit or lock was deleted')
+      // In the backup, the key may still be waiting for its turn.
+      else if (needsKey && isOtherStore(issuerOf(this), this.#core.context.store.identity))
+        this.#end('the store was restored')
     }).catch((error: unknown) => this.#end('the lease no longer exists', error))
   }
 

@@ -4,6 +4,7 @@
 // Renewals and updates share one write at a time, which stores the latest value. After the first, each write is
 // conditional on the key's revision, so neither a late duplicate nor an update can replace a newer key.
 import type { PutCommand } from '../../api/commands.ts'
+import { isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
 import { deferred } from '../../lib/deferred.ts'
 import type { Omittable } from '../../lib/omittable.ts'
 import type { ClientCore } from '../core.ts'
@@ -92,6 +93,8 @@ export class KeptRegistration implements UpdatableRegistration {
   #key: 'missing' | 'own' | 'replaced' = 'missing'
   /** The last known revision of the registration's own key. Undefined until a write has succeeded. */
   #revision: number | undefined
+  /** The store in which the key was last written or renewed. */
+  #store: StoreIdentity | undefined
   #writing: Promise<void> | undefined
   /** Ends the wait for the next renewal. */
   #wake: (() => void) | undefined
@@ -162,6 +165,10 @@ export class KeptRegistration implements UpdatableRegistration {
     if (renewal === undefined || term !== this.#term) return this.#write()
     // The write in progress finds out more recently than the renewal whether the key exists.
     if (this.#writing !== undefined) return
+    // A restored store may have the key with an earlier value.
+    const { identity } = this.#core.context.store
+    if (isOtherStore(identity, this.#store)) this.#updates++
+    this.#store = identity
     const { hasKeys } = renewal
     if (hasKeys === true && this.#key === 'missing') this.#markOwn(undefined)
     // An older node does not report the key. After a lapse, the lease may exist without it.
@@ -202,6 +209,7 @@ export class KeptRegistration implements UpdatableRegistration {
         const result = await this.#call((options) => this.#core.write(command, { name: 'put', ...options }))
         this.#storedUpdates = updates
         this.#accepted = put
+        this.#store = this.#core.context.store.identity
         return this.#markOwn(result.revision)
       } catch (error) {
         if (hasCode(error, 'VALUE_TOO_LARGE') && put === this.#put) this.#put = this.#accepted

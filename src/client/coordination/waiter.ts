@@ -5,6 +5,7 @@
 // With a long TTL, that would block the queue. Such a waiter renews its lease more often, may be passed over while it
 // is silent, and claims its turn before it proceeds.
 import { WAITER_SILENCE_MS } from '../../api/commands.ts'
+import { isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
 import type { ClientCore } from '../core.ts'
 import type { Deadline } from '../connection/deadline.ts'
 import { pause } from '../connection/pause.ts'
@@ -106,6 +107,8 @@ class Waiter<T> {
   #entry: WaiterEntry | undefined
   /** Keeps the entry alive. Undefined until the entry is known to exist. */
   #renewal: Supervisor | undefined
+  /** The store in which the entry was created. */
+  #store: StoreIdentity | undefined
   /** How often the entry has expired, or may have. */
   #expiries = 0
   #missedTurns = 0
@@ -146,10 +149,13 @@ class Waiter<T> {
       isObsolete: false,
     })
     const { lapses } = entry
+    const { store } = this.#core.context
     let turn: T | undefined
     if (this.#renewal === undefined) {
       if (!entry.mayExist) entry.renewedAtMs = this.#nowMs
+      this.#store = store.identity
       turn = await this.#protocol.join(supervisor, entry)
+      this.#store ??= store.identity
       if (entry.isObsolete) return this.#joinAgain(entry)
       if (entry.mustClaim) entry.paceMs = WAITER_SILENCE_MS
       supervisor.markLive()
@@ -159,6 +165,8 @@ class Waiter<T> {
     turn ??= await this.#protocol.awaitTurn(supervisor, entry)
     if (entry.isObsolete) return this.#joinAgain(entry)
     if (turn === undefined) {
+      // Nobody has removed the entry; the backup was older.
+      if (isOtherStore(this.#store, store.identity)) return this.#joinAgain(entry)
       this.#wasRemoved = this.#protocol.isKey === true && entry.lapses === 0 && this.#nowMs < validUntilMs(entry)
       throw this.#wasRemoved ? lostPosition() : this.#forgetEntry()
     }

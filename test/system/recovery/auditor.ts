@@ -16,8 +16,10 @@ export class Truth {
   values: ReadonlyMap<string, string> = new Map()
   readonly #world: World
   readonly #ticks: { readonly atMs: number; readonly tick: number }[] = []
-  /** The position of a missing tick: after all ticks of earlier clusters, and before those of this one. */
-  #emptyTick = 0
+  /** The tick with which this cluster began: that of its backup, or 0 for a missing one. */
+  #firstTick = 0
+  /** The position of that tick: after all ticks of earlier clusters, and before the others of this one. */
+  #firstPosition = 0
   #index = 0
 
   constructor(world: World) {
@@ -25,26 +27,31 @@ export class Truth {
   }
 
   /** Called when the disks are erased. */
-  reset(lastTick: number): void {
-    this.#emptyTick = lastTick + 0.5
+  reset(lastTick: number, firstTick = 0): void {
+    this.#firstTick = firstTick
+    this.#firstPosition = lastTick + 0.5
     this.#index = 0
     this.values = new Map()
   }
 
   /** Returns false if no running node knows as much as an earlier sample. */
   async sample(keys: readonly string[]): Promise<boolean> {
-    const emptyTick = this.#emptyTick
+    const firstPosition = this.#firstPosition
     const applied = await readApplied(this.#world, [TICK, ...keys])
-    if (applied === undefined || applied.index < this.#index || emptyTick !== this.#emptyTick) return false
+    if (applied === undefined || applied.index < this.#index || firstPosition !== this.#firstPosition) return false
     this.#index = applied.index
     this.values = applied.values
-    this.#ticks.push({ atMs: this.#world.nowMs, tick: Number(applied.values.get(TICK) ?? emptyTick) })
+    this.#ticks.push({ atMs: this.#world.nowMs, tick: this.#positionOf(Number(applied.values.get(TICK) ?? 0)) })
     return true
+  }
+
+  #positionOf(tick: number): number {
+    return tick === this.#firstTick ? this.#firstPosition : tick
   }
 
   /** For how long the store has been beyond this tick. 0 stands for a missing one. */
   ageOf(tick: number): number {
-    const next = this.#ticks[this.#ticks.findLastIndex((past) => past.tick <= (tick || this.#emptyTick)) + 1]
+    const next = this.#ticks[this.#ticks.findLastIndex((past) => past.tick <= this.#positionOf(tick)) + 1]
     return next === undefined ? 0 : this.#world.nowMs - next.atMs
   }
 }

@@ -23,6 +23,11 @@ class Exclusion {
     this.#capacity = capacity
   }
 
+  /** Holders notice a restore only at their next renewal. Tokens must still increase. */
+  forgetHolders(): void {
+    this.#holders = []
+  }
+
   enter(app: Application, kind: string, grant: Grant, weight: number): void {
     app.world.note('granted', app.name, kind, grant.token ?? '')
     this.#holders = [...this.#holders, { name: app.name, grant, weight }].filter((one) => !one.grant.signal.aborted)
@@ -50,6 +55,12 @@ export const newResources = () => ({
   candidacies: [] as { readonly isLeader: boolean }[],
 })
 export type Resources = ReturnType<typeof newResources>
+
+/** Forgets what a restore may undo. */
+export function rollBack(resources: Resources): void {
+  for (const resource of Object.values(resources)) if (resource instanceof Exclusion) resource.forgetHolders()
+  resources.daysDone.clear()
+}
 
 /** A dead holder blocks the others for its TTL, so the TTLs are well below the time that recovery may take. */
 const optionsOf = (app: Application) => ({ ttlMs: app.prng.pick([4_000, 6_000, 9_000]), signal: app.signal })

@@ -1,9 +1,12 @@
-// What the campaign needs from the nodes beyond the faults of the test kit: their state, empty disks, and a history
-// that takes time to read. vitest.config.ts opens the private fields of the kit's cluster for this purpose.
+// What the campaign needs from the nodes beyond the faults of the test kit: their state, empty or restored disks, and a
+// history that takes time to read. vitest.config.ts opens the private fields of the kit's cluster for this purpose.
+import { encodeConfiguration } from '../../../src/node/configuration-codec.ts'
 import type { LatestRecord } from '../../../src/node/ports.ts'
+import { bootstrapEntries } from '../../../src/restore/bootstrap-entries.ts'
+import { Replay } from '../../../src/restore/replay.ts'
 import { StateDb } from '../../../src/storage/state-db/state-db.ts'
-import { MemberDisk } from '../../../src/testing/memory-member.ts'
-import type { MemberProcess } from '../../../src/testing/open-member.ts'
+import { MemberDisk, ProcessClock, WALL_MS } from '../../../src/testing/memory-member.ts'
+import { openStates, type MemberProcess } from '../../../src/testing/open-member.ts'
 import { BULK } from './referee.ts'
 import type { World } from './world.ts'
 
@@ -21,6 +24,39 @@ const machinesOf = ({ cluster }: World): Machine[] => [...Reflect.get(cluster, '
 /** Replaces the disks of all nodes, which must have been killed. */
 export function eraseDisks(world: World): void {
   for (const [at, machine] of machinesOf(world).entries()) machine.disk = new MemberDisk(at + 1)
+}
+
+/** Copies the state of the first node, as a backup does. */
+export async function takeBackup(world: World): Promise<Uint8Array[]> {
+  const copy = await machinesOf(world)[0]!.process!.node.copyState(5_000)
+  const chunks: Uint8Array[] = []
+  for await (const chunk of copy.chunks()) chunks.push(Buffer.from(chunk))
+  await copy.close()
+  return chunks
+}
+
+/** Restores onto the erased disks. The kit's nodes cannot join, so each gets the result, with all of them as voters. */
+export async function restoreDisks(world: World, backup: readonly Uint8Array[]): Promise<void> {
+  const clock = new ProcessClock(Reflect.get(world.cluster, '$clock'))
+  const logger = Reflect.get(world.cluster, '$logger')
+  for (const { disk } of machinesOf(world)) {
+    const states = await openStates({ disk, members: [], logger }, clock)
+    const receiver = await states.receive()
+    for (const chunk of backup) await receiver.write(chunk)
+    await states.install(await receiver.finish())
+    await states.finishInstall()
+    const { meta, configuration } = states.current
+    const membership = { ...configuration.membership!, instanceId: 'f'.repeat(16) }
+    const data = encodeConfiguration({ ...configuration, membership })
+    const entries = bootstrapEntries(meta, configuration.members[0]!, WALL_MS, [])
+    const replay = new Replay(states.current, clock)
+    for (const entry of entries) await replay.apply([entry.kind === 'configuration' ? { ...entry, data } : entry])
+    await replay.finish()
+    const { term, index } = states.current.meta
+    disk.log.marker = { term, index, confState: configuration.confState }
+    disk.log.hardState = { term, votedFor: undefined, commitIndex: index }
+    await states.current.close()
+  }
 }
 
 /** Starts a node. Unlike `restart`, it does not wait for a majority to be ready, which in a new cluster needs all. */

@@ -5,12 +5,13 @@ import { testCluster } from '../../../src/testing/index.ts'
 import { Application, countSlots } from './application.ts'
 import { audit, Truth } from './auditor.ts'
 import { FOLLOWERS } from './followers.ts'
-import { HOLDERS, LOCK, REGISTRATIONS, newResources } from './holders.ts'
-import { slowHistory } from './machines.ts'
+import { HOLDERS, LOCK, REGISTRATIONS, newResources, rollBack } from './holders.ts'
+import { restoreDisks, slowHistory, takeBackup } from './machines.ts'
 import { Nemesis } from './nemesis.ts'
 import { ORDERED, fillQueues } from './queues.ts'
 import { RECIPE_USERS, SERVICES, WINDOW_MS } from './recipes.ts'
 import { ELECTION, MEMBERS, Referee, SHARED, type StoreState } from './referee.ts'
+import { SURVIVORS } from './survivors.ts'
 import { ELECTED_MS, RECOVERY_MS, World } from './world.ts'
 
 /** This many applications run from the start to the end. Others start and stop during the faults. */
@@ -24,9 +25,9 @@ const CLEANUP_MS = 1_000
 
 /**
  * The event that a run has besides the random faults. A re-created cluster forgets its locks and queues, so such a run
- * has only followers and registrations.
+ * has only followers and registrations. A restore keeps no order of waiters.
  */
-const EVENTS = ['re-creation', 'none', 'bulk'] as const
+const EVENTS = ['re-creation', 'none', 'bulk', 'restore'] as const
 type RunEvent = (typeof EVENTS)[number]
 
 export interface Outcome {
@@ -128,13 +129,14 @@ class Run {
     await world.drive('the first change', this.#referee.change())
     while (this.#apps.length < PERMANENT) this.#start()
     if (this.#event === 're-creation') await world.drive('the first writes', this.#referee.raiseRevision(300))
-    else await fillQueues(world, this.#apps)
+    else if (this.#event !== 'restore') await fillQueues(world, this.#apps)
     const steps = prng.between(6, 14)
     const outageStep = prng.chance(1, 3) ? prng.below(steps) : undefined
     const eventStep = prng.pick([steps - 1, prng.below(steps)])
     for (let step = 0; step < steps; step++) {
       if (step === eventStep && this.#event === 'bulk') await this.#writeBulk()
       if (step === eventStep && this.#event === 're-creation') await this.#recreate()
+      if (step === eventStep && this.#event === 'restore') await this.#restore()
       await (step === outageStep ? this.#nemesis.breakQuorum() : this.#nemesis.strike(this.#running))
       if (step === outageStep || prng.chance(1, 2)) this.#churn()
       this.#referee.change().catch(expectOutage)
@@ -171,6 +173,27 @@ class Run {
     this.#referee.change().catch(expectOutage)
     if (this.#prng.chance(1, 2)) this.#referee.raiseRevision(600).catch(expectOutage)
     await this.#world.pass(this.#prng.pick([0, RECOVERY_MS]))
+  }
+
+  /** Takes a backup, lets the applications continue for a while, and then replaces the cluster with that backup. */
+  async #restore(): Promise<void> {
+    const [world, referee] = [this.#world, this.#referee]
+    await this.#nemesis.repair()
+    // Calls from the time of the faults must have ended, so that the backup has the last tick.
+    await world.pass(RECOVERY_MS / 2)
+    const opening = this.#apps.slice(0, PERMANENT).flatMap((app) => SURVIVORS.map((open) => open(app)))
+    const changes = await world.drive('opening', Promise.all(opening))
+    await world.drive('a change', referee.change())
+    const [backup, tick] = [await world.drive('the backup', takeBackup(world)), referee.tick]
+    await world.drive('the later changes', Promise.all([referee.change(), ...changes.map((change) => change())]))
+    await world.pass(this.#prng.below(8_000))
+    await this.#nemesis.destroy()
+    referee.avoid(undefined).catch(expectOutage)
+    await world.drive('the restore', restoreDisks(world, backup))
+    this.#truth.reset(referee.tick, tick)
+    rollBack(this.#resources)
+    await this.#nemesis.startAll()
+    await world.pass(this.#prng.pick([0, RECOVERY_MS]))
   }
 
   /** An object that cannot recover within the promised time must say so. */
