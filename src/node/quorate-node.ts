@@ -416,6 +416,7 @@ export class QuorateNode implements facade.NodeOperations {
   #sweep(elapsedMs: number): void {
     this.#services.sweep(elapsedMs)
     this.#space.sweep()
+    this.#ports.states.current.reportSpaceLow(this.#space.level !== 'enough')
     this.#health.sweep()
     void this.#automaticTransfer.check()
     this.#cluster.sweep()

@@ -72,7 +72,7 @@ describe('a store that has already grown', () => {
     const freeBytes = vi.spyOn(nodeFileSystem, 'freeBytes').mockResolvedValue(8 * MiB)
     const { current: store } = await open(RECLAIMING)
     await waitFor(() => expect(freeBytes.mock.calls.length).toBeGreaterThan(3))
-    await overwrite(store, 16)
+    await overwrite(store, 16, { mayWait: true })
     await verifyOverwrites(store)
     expect(compactRange).not.toHaveBeenCalled()
     expect(warnings).toEqual([expect.stringMatching(/needs \d+ MiB .* only 8 MiB is free\. Free up space or enlarge/)])
@@ -128,7 +128,7 @@ describe('a store that has already grown', () => {
       await states.rewrite()
     }
     const write = async () => {
-      for (let nth = 0; nth < 16; nth++) await overwrite(store, WRITES_PER_MIB)
+      for (let nth = 0; nth < 16; nth++) await overwrite(store, WRITES_PER_MIB, { mayWait: true })
     }
     await Promise.all([write(), copyAndRewrite()])
     await shrinksBelow(8)

@@ -21,8 +21,8 @@ export const GROWING = { ...RECLAIMING, partitions: { ...RECLAIMING.partitions, 
 const keyAt = (revision) => (revision % 16 === 0 ? `cold/${revision}` : `hot/${revision % 5}`)
 const valueAt = (revision) => Buffer.alloc(VALUE_BYTES, `${revision},`)
 
-/** Writes and then compacts. Resolves when the records that have left the history are deleted. */
-export async function overwrite(store, count) {
+/** Writes and then compacts. Resolves when the obsolete records are deleted, unless that `mayWait`. */
+export async function overwrite(store, count, { mayWait = false } = {}) {
   const writer = new Writer(store)
   for (let left = count; left > 0; left--) {
     const revision = store.meta.revision + 1
@@ -31,6 +31,7 @@ export async function overwrite(store, count) {
   }
   const { compactRevision } = writer.compact(store.meta.revision - HISTORY)
   await store.drain()
+  if (mayWait) return
   // Of two consecutive revisions, one is an overwrite.
   const isRemoved = async (revision) => (await store.recordFrom(revision)).at.revision > revision
   await until(async () => (await isRemoved(compactRevision - 12)) || (await isRemoved(compactRevision - 13)))

@@ -22,6 +22,7 @@ import {
   writeMeta,
 } from '../format/meta-codec.ts'
 import { writeFencedIndex, migrateRows, type FenceMigrationOptions } from './fence-migration.ts'
+import { readGarbageHint, type GarbageHint } from './garbage-hint.ts'
 import { finishJournal } from './journal.ts'
 import { readRows, type RowDigest } from './rows.ts'
 import { VALUE_FORMAT, beginValue, openValue, sealValue } from '../format/stored-value.ts'
@@ -40,6 +41,7 @@ export interface TrustedMeta extends StoredMeta {
   readonly historyProgress: Revision
   /** The revision of the last explicit compaction whose sweep has completed (version-sweep.ts). */
   readonly sweptBelow: Revision
+  readonly garbageHint: GarbageHint | undefined
   /** The index of the last entry written with the read fence (fence-migration.ts). */
   readonly fencedIndex: LogIndex | undefined
   readonly batchMarkers: BatchMarkers
@@ -117,11 +119,12 @@ export async function readTrustedMeta(engine: Engine, limiter: EngineLimiter, wh
   const stored = await readStoredMeta(engine, where)
   const batchMarkers = await readBatchMarkers(engine, limiter, where, stored.meta.compactRevision)
   const names = [NODE_KEY.history, NODE_KEY.fenced, META_KEY.swept]
-  const notes = await engine.getMany(names)
+  const [hint, ...notes] = await engine.getMany([NODE_KEY.garbage, ...names])
   const [historyProgress = 0, fencedIndex, sweptBelow = 0] = names.map((key, nth) =>
     notes[nth] === undefined ? undefined : decode(where, key, notes[nth], (reader) => reader.varint()),
   )
-  return { ...stored, historyProgress, fencedIndex, sweptBelow, batchMarkers }
+  const garbageHint = hint && readGarbageHint(hint, historyProgress, sweptBelow)
+  return { ...stored, historyProgress, fencedIndex, sweptBelow, garbageHint, batchMarkers }
 }
 
 /** Reads the replicated metadata. */

@@ -120,6 +120,8 @@ export const META_KEY = {
 export const NODE_KEY = {
   /** Progress of history removal. */
   history: Buffer.from('nhistory'),
+  /** An optional estimate (garbage-hint.ts). */
+  garbage: Buffer.from('ngarbage'),
   /** The index of the last entry written with the read fence (fence-migration.ts). */
   fenced: Buffer.from('nfenced'),
   /** The progress row of the journal (journal.ts). */

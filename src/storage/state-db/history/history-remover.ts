@@ -2,7 +2,8 @@
 // needs. It processes one revision range at a time (history-walk.ts). A partition with its own database is dropped once
 // all its changes are below the compact revision and its live records have been copied. In the first database, records
 // are deleted individually. That costs LevelDB more than writing them, so a long history is removed in a few large
-// portions (src/storage/state-db/history/README.md#partitions).
+// portions (src/storage/state-db/history/README.md#partitions). While the space reclaimer defers deletions, a walk is
+// only a survey: it removes the pointers of deleted keys and samples the obsolete records, and is repeated later.
 //
 // Removal is node-local. Apply treats a tombstone below the compact revision as absent whether or not it has been
 // removed, so nodes may progress differently. The walk reads from disk and therefore stops before changes that are not
@@ -15,10 +16,9 @@ import type { Clock, Timer } from '../../../node/ports.ts'
 import { BackgroundThrottle } from '../../background-throttle.ts'
 import { HistoryWalk, type WalkBounds, type WalkOptions } from './history-walk.ts'
 import { PartitionMeter, type PartitionLimits } from './partition-rule.ts'
-import { SpaceReclaimer, type ReclaimerOptions } from './space-reclaimer.ts'
-import type { TrustedMeta } from '../disk/stored-state.ts'
+import { samplesOf, SpaceReclaimer, type ReclaimerOptions, type RecordSample } from './space-reclaimer.ts'
 import { VersionSweep, type SweepOptions } from './version-sweep.ts'
-import type { Generation } from '../table/table.ts'
+import type { Generation, HistoryRemoval } from '../table/table.ts'
 
 const PAUSE_FACTOR = 4
 /** Under write load, pauses shrink so that the walk visits at least this many changes per new change. */
@@ -35,11 +35,13 @@ export interface HistoryRemoverOptions extends WalkOptions, SweepOptions, Reclai
   readonly clock: Clock
   /** No slice starts while the write-behind table is more than half full. */
   readonly limits: { readonly tableBytesMax: number; readonly partitions: PartitionLimits }
-  /** The progress made before the state was opened. */
-  readonly stored: Pick<TrustedMeta, 'historyProgress' | 'sweptBelow'>
   /** Returns a counter of committed changes. Only differences are meaningful. */
   readonly changesMade: () => number
   readonly onFailure: (error: unknown) => void
+}
+
+interface NextWalk extends WalkBounds {
+  readonly isSurvey?: boolean
 }
 
 export class HistoryRemover {
@@ -66,7 +68,7 @@ export class HistoryRemover {
     this.#sweep = new VersionSweep(options, options.stored.sweptBelow)
     this.#throttle = new BackgroundThrottle(options.clock, PAUSE_FACTOR)
     this.#meter = new PartitionMeter(options.limits.partitions)
-    this.#reclaimer = new SpaceReclaimer(options)
+    this.#reclaimer = new SpaceReclaimer(options, () => this.#wake())
   }
 
   removeBelow(compactRevision: Revision): void {
@@ -92,6 +94,10 @@ export class HistoryRemover {
     engine.flushMemtable().catch(onFailure)
   }
 
+  reportSpaceLow(isLow: boolean): void {
+    this.#reclaimer.reportSpaceLow(isLow)
+  }
+
   /** Called when a view closes, which may make more history removable. */
   resume(): void {
     this.#wake()
@@ -111,7 +117,7 @@ export class HistoryRemover {
   #wake(): void {
     if (this.#throttle.isStopped || this.#running !== undefined) return
     if (this.#next !== undefined || this.#isSweepDue) this.#running = this.#run()
-    else if (this.#isWaiting)
+    else if (this.#reclaimer.surveyedBelow < this.#limit)
       this.#smallPortionTimer ??= this.#options.clock.after(SMALL_PORTION_DELAY_MS, () => this.#removeSmallPortion())
   }
 
@@ -161,7 +167,7 @@ export class HistoryRemover {
   }
 
   /** The next range to remove, if it is due and everything before it has been removed. */
-  get #next(): WalkBounds | undefined {
+  get #next(): NextWalk | undefined {
     const { partitions } = this.#options.engine
     const from = this.#progress
     const at = partitions.findLastIndex((partition) => partition.from <= from)
@@ -170,8 +176,13 @@ export class HistoryRemover {
     const partitionEnd = partitions[at + 1]?.from ?? Infinity
     const end = Math.min(partitionEnd, this.#limit)
     if (partitions[at]!.hasOwnDatabase) return end === partitionEnd ? { from, end, isDropped: true } : undefined
-    const isTime = end === partitionEnd || this.#isOverdue || this.#isLargePortion(end - from)
-    return isTime ? { from, end, isDropped: false } : undefined
+    const { surveyedBelow, defersDeletions, awaitedProgress } = this.#reclaimer
+    // Deferring the end of a partition would keep the next one from being dropped.
+    const isSurvey = defersDeletions && end < partitionEnd && !this.#sweep.isRequested
+    const isRepeatDue = from < (isSurvey ? awaitedProgress : surveyedBelow)
+    if (isRepeatDue) return { from, end: Math.min(end, surveyedBelow), isDropped: false }
+    const isTime = end === partitionEnd || this.#isOverdue || this.#isLargePortion(end - surveyedBelow)
+    return isTime && surveyedBelow < end ? { from: surveyedBelow, end, isDropped: false, isSurvey } : undefined
   }
 
   /**
@@ -184,7 +195,7 @@ export class HistoryRemover {
     return kept < limits.partitions.historyMin || revisions >= kept * PORTION_SHARE
   }
 
-  async #walk(bounds: WalkBounds): Promise<void> {
+  async #walk({ isSurvey = false, ...bounds }: NextWalk): Promise<void> {
     const { clock, changesMade } = this.#options
     this.#smallPortionTimer?.cancel()
     this.#smallPortionTimer = undefined
@@ -192,14 +203,21 @@ export class HistoryRemover {
     const sample = (): RateSample => ({ atMs: clock.now(), changes: changesMade() })
     let began = sample()
     let changesPerMs = 0
-    for await (const changes of new HistoryWalk(this.#options, bounds).slices()) {
+    const obsolete: RecordSample[] = []
+    const remove = (removal: HistoryRemoval): void => {
+      obsolete.push(...samplesOf(removal.records ?? []))
+      this.#options.remove(isSurvey ? { keys: removal.keys ?? [] } : removal)
+    }
+    for await (const changes of new HistoryWalk({ ...this.#options, remove }, bounds).slices()) {
       await this.#pause(changes, clock.now() - began.atMs, changesPerMs)
       if (this.#throttle.isStopped) return
       const next = sample()
       changesPerMs = ratePerMs(began, next)
       began = next
     }
-    this.#progress = bounds.end
+    if (!isSurvey) this.#progress = bounds.end
+    this.#reclaimer.walked(bounds.end, obsolete)
+    if (isSurvey) this.#reclaimer.check()
   }
 
   async #sweepVersions(): Promise<void> {

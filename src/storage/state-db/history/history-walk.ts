@@ -102,6 +102,9 @@ export class HistoryWalk {
       }
       await removePointers(this.#options, tombstones)
       if (this.#records.length >= RECORDS_PER_PORTION) remove({ records: this.#records.splice(0) })
+      // A repeated walk needs no list whose records are deleted, unless it has to find the live ones.
+      if (!isDropped && this.#purgedLists.length >= RECORDS_PER_PORTION)
+        remove({ records: this.#records.splice(0), purgedLists: this.#purgedLists.splice(0) })
       yield changes
     }
     if (isDropped) yield* this.#keep()

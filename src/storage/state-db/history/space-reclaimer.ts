@@ -1,6 +1,10 @@
 // Frees the disk space of removed history. LevelDB compacts each level in key order, and new records keep it busy at
 // the end of the keyspace, so the deletions of old records would never meet them. A pass therefore compacts the removed
 // revisions in throttled slices, once enough of them is garbage (src/storage/state-db/history/README.md#disk-space).
+//
+// Reads do make LevelDB merge deletions, with every file between them. A large store therefore deletes no records
+// until a pass is due.
+import { deferred, type Deferred } from '../../../lib/deferred.ts'
 import { messageOf } from '../../../lib/errors.ts'
 import type { Revision, RevisionId } from '../../../kv/types.ts'
 import type { Clock, Logger } from '../../../node/ports.ts'
@@ -9,13 +13,13 @@ import { keyAfter, type CompactedSlice, type EngineRange, type StateEngine } fro
 import type { EngineLimiter } from '../disk/engine-limiter.ts'
 import type { TrustedMeta } from '../disk/stored-state.ts'
 import { KEYSPACE, recordKey } from '../format/keys.ts'
-import type { Generation } from '../table/table.ts'
+import type { Generation, HistoryRemoval } from '../table/table.ts'
 import type { PartitionLimits } from './partition-rule.ts'
 
 /** A pass is due when the garbage reaches these fractions of a partition and of the bytes that the last pass kept. */
 const GARBAGE_SHARE = { ofPartition: 1 / 4, ofKept: 1 / 3 }
-/** The number of deleted records per batch whose size is looked up. */
-const SAMPLES_PER_BATCH = 32
+/** The number of obsolete records per portion whose size is looked up. */
+const SAMPLES_PER_PORTION = 32
 const PAUSE_FACTOR = 4
 /** Under write load, pauses shrink so that a pass visits at least this many bytes per new byte. */
 const VISITS_PER_BYTE = 8
@@ -28,13 +32,26 @@ const recordsBelow = (revision: Revision): EngineRange => ({
   lt: recordKey({ revision, sub: 0 }),
 })
 
+/** An obsolete record that stands for `count` records. */
+export interface RecordSample {
+  readonly at: RevisionId
+  readonly count: number
+}
+
+export function samplesOf(records: readonly RevisionId[]): RecordSample[] {
+  const count = Math.ceil(records.length / SAMPLES_PER_PORTION)
+  return records.filter((_, nth) => nth % count === 0).map((at) => ({ at, count }))
+}
+
 export interface ReclaimerOptions {
   readonly engine: StateEngine
   readonly limiter: EngineLimiter
   readonly clock: Clock
   readonly logger: Logger
   readonly limits: { readonly partitions: PartitionLimits }
-  readonly stored: Pick<TrustedMeta, 'historyProgress'>
+  /** The progress made before the state was opened. */
+  readonly stored: Pick<TrustedMeta, 'historyProgress' | 'sweptBelow' | 'garbageHint'>
+  readonly remove: (removal: HistoryRemoval) => void
   /** Called after each slice, unless the reclaimer has been stopped. */
   readonly onReclaimed: () => void
   readonly onFailure: (error: unknown) => void
@@ -43,27 +60,69 @@ export interface ReclaimerOptions {
 export class SpaceReclaimer {
   readonly #options: ReclaimerOptions
   readonly #throttle: BackgroundThrottle
+  readonly #wakeRemover: () => void
   #progress: Revision
+  #sweptBelow: Revision
+  #surveyedBelow: Revision
+  /** A pass that waits for the deletions below a revision. */
+  #waiting: { readonly progress: Revision; readonly reached: Deferred<void> } | undefined
   /** The revision of an explicit compaction that has been swept since the last pass began. */
   #requestedBelow: Revision | undefined
-  /** True if records have been removed since the garbage was last estimated. */
-  #isOutdated: boolean
-  /** Deleted records whose size is still unknown. Each stands for `count` records. */
-  readonly #samples: { readonly at: RevisionId; readonly count: number }[] = []
-  /** The estimated size of the records deleted since the last pass began. */
-  #deletedBytes = 0
-  /** What the last pass left below its progress. It is 0 after a start, so the first pass finds any older garbage. */
-  #keptBytes = 0
+  /** True if the garbage must be estimated again. */
+  #isOutdated = false
+  /** Their sizes are still unknown. */
+  readonly #samples: RecordSample[] = []
+  /** The estimated size of the obsolete records that were found since the last pass became due. */
+  #obsoleteBytes: number
+  /** What the last pass left below its progress. It is 0 without a hint, so the first pass finds any older garbage. */
+  #keptBytes: number
   #writtenBytes = 0
   #running: Promise<void> | undefined
   #isFailing = false
+  #isSpaceLow = false
 
-  constructor(options: ReclaimerOptions) {
+  constructor(options: ReclaimerOptions, wakeRemover: () => void) {
+    const { historyProgress, sweptBelow, garbageHint } = options.stored
     this.#options = options
+    this.#wakeRemover = wakeRemover
     this.#throttle = new BackgroundThrottle(options.clock, PAUSE_FACTOR)
-    this.#progress = options.stored.historyProgress
-    this.#isOutdated = this.#progress > 0
-    this.#wake()
+    this.#progress = historyProgress
+    this.#sweptBelow = sweptBelow
+    this.#surveyedBelow = garbageHint?.surveyedBelow ?? historyProgress
+    this.#obsoleteBytes = garbageHint?.obsoleteBytes ?? 0
+    this.#keptBytes = garbageHint?.keptBytes ?? 0
+    if (this.#surveyedBelow > 0) this.check()
+  }
+
+  /** The changes below this revision have been walked, whether or not their obsolete records were deleted. */
+  get surveyedBelow(): Revision {
+    return this.#surveyedBelow
+  }
+
+  get defersDeletions(): boolean {
+    return this.#keptBytes >= this.#garbageBytesMin
+  }
+
+  /** The deletions below this revision can no longer be deferred. */
+  get awaitedProgress(): Revision {
+    return this.#waiting?.progress ?? 0
+  }
+
+  get #garbageBytesMin(): number {
+    return this.#options.limits.partitions.bytesMax * GARBAGE_SHARE.ofPartition
+  }
+
+  reportSpaceLow(isLow: boolean): void {
+    if (isLow === this.#isSpaceLow) return
+    this.#isSpaceLow = isLow
+    if (isLow) this.check()
+  }
+
+  /** Counts what a walk has found, unless it repeated a survey. */
+  walked(end: Revision, obsolete: readonly RecordSample[]): void {
+    if (end <= this.#surveyedBelow) return
+    this.#surveyedBelow = end
+    for (const sample of obsolete) this.#samples.push(sample)
   }
 
   /** Counts the size of new records. */
@@ -72,23 +131,25 @@ export class SpaceReclaimer {
   }
 
   /** Called when a batch is on disk. */
-  written({ records, progress, sweptBelow }: Generation['removal']): void {
-    const count = Math.ceil(records.length / SAMPLES_PER_BATCH)
-    for (let nth = 0; nth < records.length; nth += count) this.#samples.push({ at: records[nth]!, count })
+  written({ progress, sweptBelow }: Generation['removal']): void {
     this.#progress = progress ?? this.#progress
     this.#requestedBelow = sweptBelow ?? this.#requestedBelow
-    this.#isOutdated ||= progress !== undefined || sweptBelow !== undefined
-    this.#wake()
+    this.#sweptBelow = sweptBelow ?? this.#sweptBelow
+    if (this.#progress >= this.awaitedProgress) this.#waiting?.reached.resolve()
+    if (progress !== undefined || sweptBelow !== undefined) this.check()
   }
 
   /** Resolves when the current slice has finished. */
   async stop(): Promise<void> {
     this.#throttle.stop()
+    this.#waiting?.reached.resolve()
     await this.#running
   }
 
-  #wake(): void {
-    if (this.#isOutdated && !this.#throttle.isStopped) this.#running ??= this.#run()
+  /** Starts a pass if one is due. */
+  check(): void {
+    this.#isOutdated = true
+    if (!this.#throttle.isStopped) this.#running ??= this.#run()
   }
 
   async #run(): Promise<void> {
@@ -97,23 +158,45 @@ export class SpaceReclaimer {
       await this.#passIfDue().catch(this.#options.onFailure)
     }
     this.#running = undefined
+    if (this.defersDeletions) this.#saveHint(this.#keptBytes)
   }
 
   async #passIfDue(): Promise<void> {
-    const removed = recordsBelow(this.#progress)
     await this.#measureSamples()
-    // Growth bounds the garbage among newer records. Only the samples notice that older ones are deleted.
-    const garbage = Math.max(this.#deletedBytes, (await this.#sizeOf(removed)) - this.#keptBytes)
-    const least = this.#options.limits.partitions.bytesMax * GARBAGE_SHARE.ofPartition
+    const surveyedBytes = await this.#sizeOf(recordsBelow(this.#surveyedBelow))
+    // Growth bounds the garbage among newer records. Only the samples notice that older ones become obsolete.
+    const garbage = Math.max(this.#obsoleteBytes, surveyedBytes - this.#keptBytes)
+    const tolerated = this.#isSpaceLow ? 0 : this.#keptBytes * GARBAGE_SHARE.ofKept
     const requestedBelow = this.#requestedBelow
     const isRequested = requestedBelow !== undefined
-    if (!isRequested && garbage < Math.max(least, this.#keptBytes * GARBAGE_SHARE.ofKept)) return
+    if (!isRequested && garbage < Math.max(this.#garbageBytesMin, tolerated)) return
+    // If the node stops during the pass, the next start repeats it.
+    if (this.defersDeletions) this.#saveHint(0)
     this.#requestedBelow = undefined
-    this.#deletedBytes = 0
+    this.#obsoleteBytes = 0
+    // Deletions during a long pass would undo its work, even if it is the first.
+    this.#keptBytes = surveyedBytes
+    await this.#awaitDeletions()
+    const removed = recordsBelow(this.#progress)
     await this.#compact(isRequested ? recordsBelow(Math.max(this.#progress, requestedBelow)) : removed)
     this.#keptBytes = await this.#sizeOf(removed)
+    this.#wakeRemover()
     // LevelDB keeps the main database bounded, so it is compacted only if that adds little to the pass.
     if (isRequested || (await this.#sizeOf(MAIN_DATABASE)) <= garbage) await this.#compact(MAIN_DATABASE)
+  }
+
+  async #awaitDeletions(): Promise<void> {
+    if (this.#progress >= this.#surveyedBelow || this.#throttle.isStopped) return
+    this.#waiting = { progress: this.#surveyedBelow, reached: deferred() }
+    this.#wakeRemover()
+    await this.#waiting.reached.promise
+    this.#waiting = undefined
+  }
+
+  #saveHint(keptBytes: number): void {
+    if (this.#throttle.isStopped) return
+    const marks = { historyProgress: this.#progress, sweptBelow: this.#sweptBelow, surveyedBelow: this.#surveyedBelow }
+    this.#options.remove({ hint: { ...marks, keptBytes, obsoleteBytes: this.#obsoleteBytes } })
   }
 
   async #compact(range: EngineRange): Promise<void> {
@@ -161,7 +244,7 @@ export class SpaceReclaimer {
   async #measureSamples(): Promise<void> {
     for (const { at, count } of this.#samples.splice(0)) {
       const gte = recordKey(at)
-      this.#deletedBytes += count * (await this.#sizeOf({ gte, lt: keyAfter(gte) }))
+      this.#obsoleteBytes += count * (await this.#sizeOf({ gte, lt: keyAfter(gte) }))
     }
   }
 

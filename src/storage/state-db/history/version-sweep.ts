@@ -46,12 +46,16 @@ export class VersionSweep {
     this.#sweptBelow = sweptBelow
   }
 
+  get isRequested(): boolean {
+    const { weighedFrom, forgottenBelow } = this.#options.meta().retained
+    return weighedFrom > 0 && forgottenBelow > this.#sweptBelow
+  }
+
   /** True if an explicit compaction is pending, all affected values are on disk, and no open view can read them. */
   get isDue(): boolean {
     const { meta, views, persistedRevision } = this.#options
-    const { weighedFrom, forgottenBelow } = meta().retained
-    const isRequested = weighedFrom > 0 && forgottenBelow > this.#sweptBelow
-    return isRequested && persistedRevision() >= forgottenBelow && views.oldestRetained >= forgottenBelow
+    const { forgottenBelow } = meta().retained
+    return this.isRequested && persistedRevision() >= forgottenBelow && views.oldestRetained >= forgottenBelow
   }
 
   /**

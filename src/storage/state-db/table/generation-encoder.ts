@@ -5,6 +5,7 @@ import type { EngineBatch, StateBatch } from '../disk/engine.ts'
 import { META_KEY, NODE_KEY, pointerKey, purgeListKey, recordKey } from '../format/keys.ts'
 import { stateFormatOf, writeCheckpoints, writeMeta } from '../format/meta-codec.ts'
 import { writeFencedIndex } from '../disk/fence-migration.ts'
+import { writeGarbageHint } from '../disk/garbage-hint.ts'
 import { RowEncoder } from '../disk/rows.ts'
 import { beginValue, sealValue } from '../format/stored-value.ts'
 import type { Generation } from './table.ts'
@@ -61,9 +62,10 @@ function encodeNotes(generation: Generation, batch: EngineBatch, writer: ByteWri
   }
   if (checkpoints !== undefined) put(META_KEY.digests, (into) => writeCheckpoints(into, checkpoints))
   if (configuration !== undefined) put(META_KEY.configuration, (into) => writeConfiguration(into, configuration))
-  const { progress, sweptBelow } = removal
+  const { progress, sweptBelow, hint } = removal
   if (progress !== undefined) put(NODE_KEY.history, (into) => into.varint(progress))
   if (sweptBelow !== undefined) put(META_KEY.swept, (into) => into.varint(sweptBelow))
+  if (hint !== undefined) put(NODE_KEY.garbage, (into) => writeGarbageHint(into, hint))
   if (meta === undefined) return
   writeFencedIndex(batch, writer, meta.index)
   put(META_KEY.applied, (into) => writeMeta(into, meta))
