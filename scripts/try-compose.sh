@@ -3,16 +3,21 @@
 # through each port, runs clients on the host and in the Compose network, kills the leader's container, grows the cluster
 # from three nodes to five, creates a store, deletes one node's volume, and shrinks the cluster again. A writer runs
 # throughout, and every acknowledged write must exist at the end. It then stops and resets the cluster, and restores a
-# backup while another program has port 8000. Containers and volumes are always removed.
-# Needs Docker, curl, a built dist/ and the ports 7700, 7710, ... 7740, each also plus 100, 200 and 300.
+# backup while another program has port 8000. Finally, it grows a cluster that has HTTPS and its own peer secret.
+# Containers and volumes are always removed.
+# Needs Docker, curl, openssl, a built dist/ and the ports 7700, 7710, ... 7740, each also plus 100, 200 and 300.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if docker compose version >/dev/null 2>&1; then engine=(docker compose); else engine=(docker-compose); fi
-without_profile() { "${engine[@]}" -p quorate-trial "$@"; }
+without_profile() { (cd "$project" && "${engine[@]}" -p quorate-trial "$@"); }
 compose() { without_profile --profile five "$@"; }
 
 work=$(mktemp -d)
+# Compose runs in a copy of the build context, so that the trial neither reads nor changes your .env and certificates.
+project=$work/project
+mkdir "$project"
+{ sed -n 's/^!//p' .dockerignore && ls .dockerignore Dockerfile docker-compose.yml compose.*; } | tar -cf - -T - | tar -xf - -C "$project"
 cleanup() {
   for job in $(jobs -pr); do kill "$job" || true; done
   compose down --volumes >"$work/down" 2>&1 || cat "$work/down" >&2
@@ -21,7 +26,8 @@ cleanup() {
 trap cleanup EXIT
 fail() { echo "FAILED: $*" >&2; compose logs --tail 20 >&2; exit 1; }
 
-url() { echo "http://127.0.0.1:$((7690 + 10 * $1))"; }
+scheme=http
+url() { echo "$scheme://127.0.0.1:$((7690 + 10 * $1))"; }
 leader() { curl -sS -m 5 "$(url "$1")/v1/status" | sed -n 's/.*"leader":{"name":"n\([0-9]\)".*/\1/p'; }
 # within SECONDS COMMAND...: retries a command until it succeeds, and prints how long that took.
 within() {
@@ -44,6 +50,9 @@ compose build >"$work/build" 2>&1 || { cat "$work/build" >&2; fail "the image co
 echo "starting three nodes"
 compose up -d n1 n2 n3 >"$work/up" 2>&1 || { cat "$work/up" >&2; fail "the containers could not be started"; }
 for name in n1 n2 n3; do within 120 healthy $name || fail "$name was not healthy within two minutes"; done
+
+warns_of_secret() { [[ $(docker logs "$(compose ps -q "$1")" 2>&1) == *'the public default'* ]]; }
+warns_of_secret n1 || fail "n1 did not warn of the public secret"
 
 echo "writing through each node, reading through each other"
 for writer in 1 2 3; do
@@ -182,4 +191,36 @@ with_backup restore /main.backup --data-dir /data --name n1 --peer-advertise n1:
 quietly without_profile --env-file compose.no-8000.env up -d
 for node in 1 2 3; do within 120 has_last_write $node || fail "n$node does not serve the restored data"; done
 within 120 vote 3 || fail "$(voters) nodes vote after the restore"
+
+echo "starting a cluster with HTTPS and its own secret"
+quietly compose down --volumes
+tls=$project/tls
+mkdir "$tls"
+quietly openssl req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=trial -addext subjectAltName=IP:127.0.0.1 \
+  -keyout "$tls/key.pem" -out "$tls/cert.pem"
+cp "$tls/cert.pem" "$tls/ca.pem"
+chmod -R a+rX "$tls"
+secret=$(openssl rand -hex 32)
+cat >"$project/.env" <<END
+QUORATE_PEER_SECRET=$secret
+COMPOSE_FILE=docker-compose.yml:compose.tls.yml
+QUORATE_TLS=require
+HOST_PORT_8000=
+END
+export CURL_CA_BUNDLE=$tls/ca.pem
+scheme=https
+quietly without_profile up -d
+for node in 1 2 3; do within 120 ready $node || fail "n$node does not serve HTTPS"; done
+curl -sSf -m 10 -X PUT --data-binary "$last" "$(url 1)/v1/kv/load/$last" || fail "a write over HTTPS"
+
+echo "growing it to five nodes, which must keep both"
+echo COMPOSE_PROFILES=five >>"$project/.env"
+quietly without_profile up --build -d
+within 120 vote 5 || fail "n4 and n5 did not become voters"
+for node in 1 2 3 4 5; do
+  within 60 has_last_write $node || fail "n$node does not serve HTTPS"
+  if scheme=http has_last_write $node; then fail "n$node serves plain HTTP"; fi
+  [[ $(compose exec -T "n$node" printenv QUORATE_PEER_SECRET) == "$secret" ]] || fail "n$node has another secret"
+  if warns_of_secret "n$node"; then fail "n$node warns of the public secret"; fi
+done
 echo "passed"
