@@ -38,4 +38,12 @@ export function explainExit(
 }
 
 /** Unlike `existsSync`, this throws if the path may not be examined, so that it does not count as missing. */
-export const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false }) !== undefined
+export function exists(path: string): boolean {
+  try {
+    return statSync(path, { throwIfNoEntry: false }) !== undefined
+  } catch (error) {
+    // The source of a restore may be a file.
+    if ((error as NodeJS.ErrnoException).code === 'ENOTDIR') return false
+    throw error
+  }
+}
