@@ -166,8 +166,11 @@ const unrecorded = (code: ClientErrorCode, problem: string, cause?: unknown): Cl
     cause,
   })
 
-/** A forced release rejects fenced writes before it aborts the signal. The fence may also be that of another lock. */
+/**
+ * A forced release or a restore rejects writes before it aborts the signal. The fence may also be that of another lock.
+ */
 async function isTakenAway(core: ClientCore, lock: Lock, error: unknown, call: CallOptions): Promise<boolean> {
-  if (!hasCode(error, 'PRECONDITION_FAILED') || error.details['reason'] !== 'fenced') return false
+  const isFenced = hasCode(error, 'PRECONDITION_FAILED') && error.details['reason'] === 'fenced'
+  if (!isFenced && !hasCode(error, 'SESSION_EXPIRED')) return false
   return (await core.run(lockInfoRequest(lock.name), call)).holder?.token !== lock.token
 }

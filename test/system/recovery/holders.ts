@@ -53,6 +53,8 @@ export const newResources = () => ({
   accounts: new Exclusion(1),
   daysDone: new Set<string>(),
   candidacies: [] as { readonly isLeader: boolean }[],
+  /** Candidacies that led before a restore, and have not noticed it yet. */
+  formerLeaders: new Set<{ readonly isLeader: boolean }>(),
 })
 export type Resources = ReturnType<typeof newResources>
 
@@ -60,6 +62,7 @@ export type Resources = ReturnType<typeof newResources>
 export function rollBack(resources: Resources): void {
   for (const resource of Object.values(resources)) if (resource instanceof Exclusion) resource.forgetHolders()
   resources.daysDone.clear()
+  for (const candidacy of resources.candidacies) if (candidacy.isLeader) resources.formerLeaders.add(candidacy)
 }
 
 /** A dead holder blocks the others for its TTL, so the TTLs are well below the time that recovery may take. */

@@ -57,7 +57,7 @@ function callOften(app: Application, kind: string, call: () => Promise<unknown>)
   })
 }
 
-function longLived(app: Application, { candidacies }: Resources): void {
+function longLived(app: Application, { candidacies, formerLeaders }: Resources): void {
   keepOpen(app, 'settings recipe', async () => {
     const { settings } = await RECIPES.settings(app)
     app.probes.set('settings recipe', ({ values }) =>
@@ -70,9 +70,10 @@ function longLived(app: Application, { candidacies }: Resources): void {
     candidacies.push(candidacy)
     await RECIPES.following(app)
     app.probes.set('election recipe', () => {
+      for (const former of formerLeaders) if (!former.isLeader) formerLeaders.delete(former)
       const leaders = candidacies.filter(({ isLeader }) => isLeader).length
-      if (leaders > 1) app.violate(`sees ${leaders} leaders in the election recipe`)
-      return leaders === 0 ? 'has no leader' : undefined
+      if (leaders - formerLeaders.size > 1) app.violate(`sees ${leaders} leaders in the election recipe`)
+      return leaders === 1 ? undefined : `has ${leaders} leaders`
     })
     return [candidacy]
   })
