@@ -51,7 +51,7 @@ const VALUES: Readonly<Record<LimitName, string>> = {
   watches: `${count(NODE.watchersMax)}, on at most two thirds of the [connections](../operations/deployment.md#connections)`,
   'lock-waiters': `${count(NODE.waitingLocksMax)}, and ${count(LISTENERS_MAX)} of the etcd API`,
   'lock-observers': `${count(NODE.lockObserversMax)} including the long polls of waiters, and ${count(LISTENERS_MAX)} of the etcd API`,
-  connections: `${count(HTTP.connectionsMax)}, or fewer if the [open file limit](../operations/deployment.md#connections) is low. Idle ones are closed first`,
+  connections: `${count(HTTP.connectionsMax)}, or fewer if the [limit on open files or memory](../operations/deployment.md#connections) is low. Idle ones are closed first`,
   'forwarded-writes': `${count(TRANSPORT.forwardsMax)} groups or ${size(TRANSPORT.forwardBytesMax)}, of which ${size(TRANSPORT.queueBytesMax)} unsent`,
   'leader-backlog': `${size(NODE.inflightBytesMax)} uncommitted, ${size(NODE.unappliedBytesMax)} unapplied`,
   'peer-limit': 'unknown',

@@ -4,7 +4,7 @@ import type { BackupScheduler } from '../backup/schedule/scheduler.ts'
 import { openFilesLimit } from '../platform/descriptors.ts'
 import { BUDGET_LIMITS } from './budget/limits.ts'
 import { MemoryBudget } from './budget/memory-budget.ts'
-import type { ProcessMemory } from './memory-limit.ts'
+import { tlsConnectionsMax, type ProcessMemory } from './memory-limit.ts'
 import { isLoopback, type NodeConfig } from './config/index.ts'
 import { openEtcd } from './etcd/index.ts'
 import { ETCD_VERSION } from './etcd/version.ts'
@@ -97,8 +97,11 @@ export function appOf(
     allowedOrigins: advertise?.startsWith('https:') === true ? [...allowedOrigins, advertise] : allowedOrigins,
     isEmbeddable: allowedOrigins.length > 0,
     findUiFile: uiAssets(),
-    connectionsMax: () =>
-      Math.floor(fileShares(openFilesLimit()).clients * (node.catalog().version > 0 ? 1 - RELAY_SHARE : 1)),
+    connectionsMax: () => {
+      const byFiles = fileShares(openFilesLimit()).clients * (node.catalog().version > 0 ? 1 - RELAY_SHARE : 1)
+      const byMemory = certificates === undefined ? Infinity : tlsConnectionsMax(memory.limit.totalBytes)
+      return Math.floor(Math.min(byFiles, byMemory))
+    },
     tls: certificates && {
       mode: tls?.mode ?? 'accept',
       needsClientCertificate: tls?.clientCaFile !== undefined,

@@ -1,6 +1,7 @@
 // Tests how the open file limit is divided, including when it changes at run time.
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
+import { tlsConnectionsMax } from '../../src/server/memory-limit.ts'
 import { lowFileLimitWarning, fileShares } from '../../src/server/open-files.ts'
 import { openFilesLimit } from '../../src/platform/descriptors.ts'
 
@@ -19,6 +20,11 @@ it('a limit below the needs of the node leaves nothing, and no limit means unlim
 it('the documented limit allows all connections, and the recommended one all data files too', () => {
   expect(fileShares(18_128).clients).toBe(15_000)
   expect(fileShares(65_536).data).toBe(8_000)
+})
+
+it('TLS connections beyond 10,000 need more than 512 MiB', () => {
+  const limits = [256, 512, 768, Infinity].map((mebibytes) => tlsConnectionsMax(mebibytes * 2 ** 20))
+  expect(limits).toEqual([10_000, 10_000, 15_000, Infinity])
 })
 
 it('a low limit produces advice that names both shares', () => {

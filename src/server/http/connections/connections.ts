@@ -398,7 +398,7 @@ export class ClientConnections {
     this.#options.log.warn(
       { connections: this.size, allowed: this.#allowed, ...(error === undefined ? {} : { error: String(error) }) },
       'reached the client connection limit: closing idle connections, and rejecting new ones if none is idle. ' +
-        `Raise the open file limit to allow up to ${HTTP_LIMITS.connectionsMax} connections`,
+        `Raise the open file limit, and with TLS the memory limit, to allow up to ${HTTP_LIMITS.connectionsMax} connections`,
     )
   }
 
