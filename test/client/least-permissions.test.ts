@@ -87,7 +87,7 @@ const LARGE = 'x'.repeat(20_000)
 
 it.each(MEMBERS.filter(({ allow }) => allow !== 'administration'))('$name', async ({ name, call, allow }) => {
   expect(allow, `Add ${name} to NEEDS`).toBeDefined()
-  const prefixes = name === 'runOnce' ? ['cron'] : MODES
+  const prefixes = name === 'runOnce' ? MODES.map((mode) => `cron/${mode}`) : MODES
   const token = await tokenWith({ ...OTHER_NAMES, ...Object.fromEntries(prefixes.map((one) => [`${one}/`, allow])) })
   for (const mode of MODES) {
     const prefix = `${mode}/`
@@ -200,7 +200,12 @@ describe('the recipes', () => {
   const PAGE = 'docs/guides/recipes.md'
   const GRANTS = {
     'live-settings': { 'shop/': 'read' },
-    'run-a-cron-job-on-one-machine': { 'cron/': 'read write lock' },
+    'run-a-cron-job-on-one-machine': {
+      'cron/report': 'read write lock',
+      'cron/shop/': 'read write lock',
+      'cron/billing/': 'read write lock',
+      'subscribers/': 'read',
+    },
     'leader-election': { scheduler: 'lock', 'scheduler/': 'write' },
     'rate-limiter': { 'rate/': 'read write' },
     'service-registry': { 'services/web/': 'read write' },
@@ -219,7 +224,8 @@ describe('the recipes', () => {
   it.each(anchors.filter((anchor) => codeOf(anchor) !== ''))('%s', async (anchor) => {
     expect(GRANTS).toHaveProperty(anchor)
     const recipe = compileRecipe(anchor, '', () => codeOf(anchor))
-    await finish(recipe({ client: await clientWith(GRANTS[anchor]), setInterval: () => ({ unref() {} }) }))
+    const globals = { setInterval: () => ({ unref() {} }), process: { once() {} } }
+    await finish(recipe({ client: await clientWith(GRANTS[anchor]), ...globals }))
     await cluster.advance('1m')
     expect(denials.mock.calls).toEqual([])
   })
