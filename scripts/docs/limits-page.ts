@@ -48,7 +48,7 @@ const VALUES: Readonly<Record<LimitName, string>> = {
   'waiting-reads': count(NODE.waitingReadsMax),
   listings: count(NODE.openListingsMax),
   backups: count(COPIES_MAX),
-  watches: `${count(NODE.watchersMax)}, on at most two thirds of the [connections](../operations/deployment.md#connections)`,
+  watches: `${count(NODE.watchersMax)}, or fewer if the node accepts few [connections](../operations/deployment.md#connections)`,
   'lock-waiters': `${count(NODE.waitingLocksMax)}, and ${count(LISTENERS_MAX)} of the etcd API`,
   'lock-observers': `${count(NODE.lockObserversMax)} including the long polls of waiters, and ${count(LISTENERS_MAX)} of the etcd API`,
   connections: `${count(HTTP.connectionsMax)}, or fewer if the [limit on open files or memory](../operations/deployment.md#connections) is low. Idle ones are closed first`,

@@ -32,8 +32,9 @@ export class SharedLimit {
   }
 }
 
-/** A TLS connection takes over three times the memory of a plain one, so 10,000 nearly fill a node of 512 MiB. */
-export const tlsConnectionsMax = (limitBytes: number): number => 10_000 * Math.max(1, limitBytes / (512 * 1_048_576))
+/** A TLS connection takes about 35 KiB with Node.js 20, and 56 KiB with Node.js 24, so these nearly fill 512 MiB. */
+export const tlsConnectionsMax = (limitBytes: number, nodeVersion = process.versions.node): number =>
+  (nodeVersion.startsWith('20.') ? 11_000 : 7_500) * Math.max(1, limitBytes / (512 * 1_048_576))
 
 /** What a node gets from the owner of its process. Only the executable measures the process or frees its memory. */
 export interface ProcessMemory {

@@ -1,6 +1,7 @@
 // Tests how the open file limit is divided, including when it changes at run time.
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
+import { WatchConnections } from '../../src/server/http/connections/watch-connections.ts'
 import { tlsConnectionsMax } from '../../src/server/memory-limit.ts'
 import { lowFileLimitWarning, fileShares } from '../../src/server/open-files.ts'
 import { openFilesLimit } from '../../src/platform/descriptors.ts'
@@ -22,9 +23,18 @@ it('the documented limit allows all connections, and the recommended one all dat
   expect(fileShares(65_536).data).toBe(8_000)
 })
 
-it('TLS connections beyond 10,000 need more than 512 MiB', () => {
-  const limits = [256, 512, 768, Infinity].map((mebibytes) => tlsConnectionsMax(mebibytes * 2 ** 20))
-  expect(limits).toEqual([10_000, 10_000, 15_000, Infinity])
+it('TLS connections are limited by the memory', () => {
+  const limits = [256, 512, 1_024, Infinity].map((mebibytes) => tlsConnectionsMax(mebibytes * 2 ** 20, '24.0.0'))
+  expect(limits).toEqual([7_500, 7_500, 15_000, Infinity])
+})
+
+it.each([
+  [512, '20.19.0'],
+  [768, '24.0.0'],
+])('a node with TLS holds 10,000 watches in %i MiB on Node.js %s', (mebibytes, version) => {
+  const watches = new WatchConnections()
+  watches.resize(tlsConnectionsMax(mebibytes * 2 ** 20, version), 400)
+  expect(watches.usage().limit).toBe(10_000)
 })
 
 it('a low limit produces advice that names both shares', () => {

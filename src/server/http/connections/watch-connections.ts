@@ -6,6 +6,10 @@ import type { ResourceUsage } from '../../../api/json/diagnostics.ts'
 import { overloaded } from '../../../api/overload.ts'
 import { usageOf, type ClientIdentity } from '../../../api/usage.ts'
 
+const WATCHES_MAX = 10_000
+/** With a lower connection limit, watches leave this many connections, or a third if that is less. */
+const OTHERS_MIN = 1_000
+
 export class WatchConnections {
   /** True while other requests use a part of the room for watches. */
   isReduced = false
@@ -19,11 +23,12 @@ export class WatchConnections {
 
   /** `allowed` is the connection limit, and `busy` the number of other connections that are not idle. */
   resize(allowed: number, busy: number): void {
-    const usual = Math.ceil((allowed * 2) / 3)
-    // The remaining fifth covers the reserve, and new connections.
-    this.#limit = Math.max(0, Math.min(usual, Math.ceil((allowed * 4) / 5) - busy))
+    const usual = Math.max(Math.ceil((allowed * 2) / 3), Math.min(WATCHES_MAX, allowed - OTHERS_MIN))
+    // Of the rest, two fifths are the reserve, two are for busy connections, and one stays free for new ones.
+    const fifth = Math.floor((allowed - usual) / 5)
+    this.#limit = Math.max(0, Math.min(usual, usual + 2 * fifth - busy))
     this.isReduced = this.#limit < usual
-    this.#reservePerAccount = Math.floor(allowed / 15)
+    this.#reservePerAccount = fifth
   }
 
   has(connection: object): boolean {
