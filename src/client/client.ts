@@ -516,7 +516,8 @@ export class Client {
    * Calls `body` unless some client has already completed this job for this slot, such as a date. Resolves with true if
    * this call has completed it, and with false if it was already done. The job runs under the lock `cron/JOB`, and its
    * completion is recorded in the key `cron/JOB/SLOT`.
-   * - The call waits while another client runs the job, and during an outage.
+   * - The call waits while another client runs the job, and during an outage. If an outage hides whether its own run
+   *   was recorded, it can resolve with false, so put all work into `body`.
    * - If `body` throws, the call rejects and the next caller runs the job. After a retryable `ClientError` or the loss
    *   of the lock, the call tries again instead. After three runs that lost the lock, it rejects with LEASE_NOT_FOUND.
    * - Concurrent calls of one client for a slot share the first call's run. If that fails, they all reject.

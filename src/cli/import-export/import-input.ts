@@ -87,7 +87,8 @@ function readerOf(head: string, mustDecide: boolean, { nested }: InputFormat): E
     const format = otherFormatOf(statement ?? '')
     if (format !== undefined) throw new InputError(`this looks like ${format}, but ${SUPPORTED_FORMATS}`)
   }
-  if (nested && first !== '{') throw new InputError('--nested needs a JSON object')
+  if (nested && first !== '{')
+    throw new InputError('--nested needs a JSON object, which starts with { and has no comments')
   if (nested) return new ObjectReader(flatten)
   if (first === '[') return new ArrayReader()
   if (first !== '{') return new JsonLinesReader()

@@ -195,7 +195,8 @@ export class ImportPruner {
     if ('reason' in item)
       throw new InputError(`${shownKey(item.name)} would be skipped, which --prune does not allow: ${item.detail}`)
     if (item.name.startsWith(this.#prefix)) return item
-    throw new InputError(`${shownKey(item.name)} is outside --prune ${shownKey(this.#prefix)}`)
+    const advice = this.#rules.prefix === undefined ? " (to add the prefix, use --from-prefix '' with --to-prefix)" : ''
+    throw new InputError(`${shownKey(item.name)} is outside --prune ${shownKey(this.#prefix)}${advice}`)
   }
 }
 
