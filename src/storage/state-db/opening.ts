@@ -280,11 +280,13 @@ async function copyState(store: EngineStore, engine: StateEngine, from: OpenStat
   try {
     const prepared = from.number
     await store.prepareCopy?.(prepared, to)
-    await engine.withoutWrites(async () => {
+    const isCopied = await engine.withoutWrites(async () => {
       // After a rewrite, the same file names have other contents.
-      if (from.number !== prepared) await store.remove(to)
-      await store.copy(from.number, to)
+      if (from.number !== prepared) return false
+      await store.copy(prepared, to)
+      return true
     })
+    if (!isCopied) return await store.remove(to).then(() => copyState(store, engine, from, to))
     const copied = await store.open(to, 'existing')
     const dispose = async (): Promise<void> => {
       await copied.close()

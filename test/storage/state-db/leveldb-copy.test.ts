@@ -9,7 +9,8 @@ import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter
 import { scanRows, type Engine } from '../../../src/storage/state-db/disk/engine.ts'
 import { copyDatabase } from '../../../src/storage/state-db/disk/leveldb-copy.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
-import { readVersion } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
+import { logRecords, readVersion } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
+import { readIntactVersion } from '../../../src/storage/state-db/disk/torn-manifest.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { GROWING, overwrite, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'
 import { levelFixture, transfer } from './support.ts'
@@ -124,6 +125,28 @@ describe('a database with five SSTables and a log', () => {
       }
     },
   )
+
+  it('yields no copy that passes for intact if the length of any manifest record is damaged', async () => {
+    const { from } = await filled()
+    const { manifest, edits } = await readVersion(from)
+    for (const [, start] of [...logRecords(edits, 0)].slice(1, -1)) {
+      const [damaged, to] = [Buffer.from(edits), await directoryIn(tmpdir())]
+      damaged[start + 5] ^= 0x40
+      await fs.writeFile(`${from}/${manifest}`, damaged)
+      await copyDatabase(from, to)
+      await expect(readIntactVersion(to), `byte ${start}`).rejects.toThrow('is corrupt')
+    }
+  })
+
+  it('yields an intact copy if a flush and an unfinished manifest record follow the copy of its logs', async () => {
+    const { from, to, flush } = await filled()
+    await copyDatabase(from, to, async (where) => {
+      await flush()
+      const version = await readVersion(where)
+      return { ...version, edits: Buffer.concat([version.edits, Buffer.of(1, 2, 3)]) }
+    })
+    expect((await readIntactVersion(to)).tables).toEqual((await readVersion(from)).tables)
+  })
 
   it('is not copied if an SSTable is lost', async () => {
     const { from, to } = await filled()

@@ -24,9 +24,11 @@ export async function prepareDatabaseCopy(from: string, to: string): Promise<voi
 
 export async function copyDatabase(from: string, to: string, read = readVersion): Promise<void> {
   try {
-    for (const name of await filesIn(from, '.log'))
-      await unlessDeleted(fs.copyFile(`${from}/${name}`, `${to}/${name}`, constants.COPYFILE_FICLONE))
+    await copyNewLogs(from, to)
     const { manifest, edits } = await linkVersion(from, to, read)
+    // The manifest keeps an incomplete end, which may be damage. Opening the copy decides that, and needs the empty log
+    // that a flush may have started meanwhile.
+    await copyNewLogs(from, to)
     await fs.writeFile(`${to}/${manifest}`, edits)
     await fs.writeFile(`${to}/CURRENT`, `${manifest}\n`)
   } catch (error) {
@@ -39,6 +41,13 @@ export async function copyRepaired(from: string, to: string): Promise<void> {
   await copyDatabase(from, to, readIntactVersion)
   for (const entry of await fs.readdir(to, { withFileTypes: true }))
     if (entry.isFile()) await syncFile(`${to}/${entry.name}`)
+}
+
+async function copyNewLogs(from: string, to: string): Promise<void> {
+  const copied = await filesIn(to, '.log')
+  for (const name of await filesIn(from, '.log'))
+    if (!copied.includes(name))
+      await unlessDeleted(fs.copyFile(`${from}/${name}`, `${to}/${name}`, constants.COPYFILE_FICLONE))
 }
 
 /**

@@ -13,7 +13,7 @@ export interface SsTable {
 }
 
 export interface ManifestVersion {
-  /** The manifest's file name. `edits` is its content, without a record that is still being written. */
+  /** The manifest's file name. `edits` is its content. */
   readonly manifest: string
   readonly edits: Buffer
   /** The SSTables by file name. */
@@ -41,8 +41,8 @@ export async function readVersion(where: string): Promise<ManifestVersion> {
 
 export function versionOf(manifest: string, edits: Buffer): ManifestVersion {
   const files: ManifestFiles = { tables: new Map(), logNumber: 0, nextFile: 0 }
-  const used = applyEdits(edits, 0, files)
-  return { manifest, edits: edits.subarray(0, used), ...files }
+  applyEdits(edits, 0, files)
+  return { manifest, edits, ...files }
 }
 
 /** Follows the manifest of an open database. It grows with every compaction, so each part is read only once. */

@@ -209,7 +209,10 @@ export class HistoryRemover {
       this.#options.remove(isSurvey ? { keys: removal.keys ?? [] } : removal)
     }
     for await (const changes of new HistoryWalk({ ...this.#options, remove }, bounds).slices()) {
-      await this.#pause(changes, clock.now() - began.atMs, changesPerMs)
+      // `compact` and a full disk wait for the deferred deletions, so those get only the shortest pause.
+      const isUrgent =
+        bounds.end <= this.#reclaimer.surveyedBelow && (this.#sweep.isRequested || this.#reclaimer.isSpaceLow)
+      await this.#pause(changes, isUrgent ? 0 : clock.now() - began.atMs, changesPerMs)
       if (this.#throttle.isStopped) return
       const next = sample()
       changesPerMs = ratePerMs(began, next)

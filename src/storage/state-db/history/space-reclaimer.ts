@@ -108,6 +108,10 @@ export class SpaceReclaimer {
     return this.#waiting?.progress ?? 0
   }
 
+  get isSpaceLow(): boolean {
+    return this.#isSpaceLow
+  }
+
   get #garbageBytesMin(): number {
     return this.#options.limits.partitions.bytesMax * GARBAGE_SHARE.ofPartition
   }
