@@ -34,6 +34,8 @@ export default defineConfig(({ mode }) => {
   const project = (name: string, found: readonly string[], timeoutMs: number) => ({
     name,
     include: found.filter((file) => files.has(file)),
+    // A project does not inherit the mode.
+    env: { TEST_MODE: mode },
     testTimeout: timeoutMs,
     hookTimeout: timeoutMs,
     expect: { poll: { timeout: WAIT_MS } },

@@ -137,6 +137,7 @@ await keepPackage()
 await keepData('one-killed', 1)
 await keepData('three-stopped', 3)
 if (clusterVersion >= STORES_VERSION) await keepStore('store-killed')
+await run('npx', ['oxfmt', target])
 // Only the last release's declarations are tested.
 for (const earlier of RELEASES.filter((some) => some !== version))
   await rm(join(FIXTURES, earlier, 'types.tgz'), { force: true })

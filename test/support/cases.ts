@@ -5,10 +5,10 @@ import { env } from 'node:process'
 const SHARES = 4
 
 /** False in `npm test` and in an ordinary run of .ci/run. */
-export const runsAllCases = (mode = env['MODE'] ?? ''): boolean => !/^(?:quick|share-\d+)$/.test(mode)
+export const runsAllCases = (mode = env['TEST_MODE'] ?? ''): boolean => !/^(?:quick|share-\d+)$/.test(mode)
 
 /** `npm test` runs the first `quick` cases. Each of the others belongs to one share. */
-export function rotating<T>(cases: readonly T[], quick = 0, mode = env['MODE'] ?? ''): readonly T[] {
+export function rotating<T>(cases: readonly T[], quick = 0, mode = env['TEST_MODE'] ?? ''): readonly T[] {
   if (runsAllCases(mode)) return cases
   if (mode === 'quick') return cases.slice(0, Math.max(1, quick))
   const share = Number(mode.slice('share-'.length))
