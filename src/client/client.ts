@@ -453,7 +453,7 @@ export class Client {
     return new KeptRegistration(this.#core, key, value, options)
   }
 
-  /** Lists all leases in the store, including those of other clients. */
+  /** Lists the leases of all clients. With accounts, only an administrator sees those of other accounts. */
   async leases(options: CallOptions = {}): Promise<readonly LeaseSummary[]> {
     checkOptions(options, ALLOWED.call)
     return allLeases(this.#core, options)

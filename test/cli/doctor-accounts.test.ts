@@ -64,6 +64,7 @@ it.each([
   [5, '', true],
   [6, '', false],
   [100, 'quorate_rejection_age_seconds{limit="table-memory"} 30', true],
+  [100, 'quorate_rejection_age_seconds{limit="leases"} 30', false],
   [100, 'quorate_rejection_age_seconds{limit="watches"} 30', false],
 ])('the holders of 4 leases of %i are named once: %s', (limit, metrics, isNamed) => {
   const owners = ['shop', '', 'cache', 'cache'].map((account) => ({ account }))

@@ -108,9 +108,9 @@ export function registerLease(program: Command, io: DataIo): void {
   ).action(async (id: string, options: CommonOptions & NoteCommandOptions) =>
     (await import('./lease.ts')).leaseRevoke(io, id, options),
   )
-  withCommonOptions(lease.command('list').summary('list all leases')).action(async (options: CommonOptions) =>
-    (await import('./lease.ts')).leaseList(io, options),
-  )
+  withCommonOptions(
+    lease.command('list').summary('list the leases; only an administrator sees those of other accounts'),
+  ).action(async (options: CommonOptions) => (await import('./lease.ts')).leaseList(io, options))
   withCommonOptions(lease.command('show').summary('show a lease and its keys').argument('<ID>', 'the lease')).action(
     async (id: string, options: CommonOptions) => (await import('./lease.ts')).leaseShow(io, id, options),
   )

@@ -2,36 +2,22 @@
 import Table from 'cli-table3'
 import { printable } from './output.ts'
 
-const NO_LINES = {
-  top: '',
-  'top-mid': '',
-  'top-left': '',
-  'top-right': '',
-  bottom: '',
-  'bottom-mid': '',
-  'bottom-left': '',
-  'bottom-right': '',
-  left: '',
-  'left-mid': '',
-  mid: '',
-  'mid-mid': '',
-  right: '',
-  'right-mid': '',
-  middle: '  ',
-}
-
 export type Cell = string | number | boolean | null
 
 /** Null and empty cells are shown as a dash. */
 export function tableText(head: readonly string[], rows: readonly (readonly Cell[])[]): string {
-  const table = new Table({
-    head: [...head],
-    chars: NO_LINES,
-    style: { head: [], border: [], compact: true, 'padding-left': 0, 'padding-right': 0 },
-  })
-  for (const row of rows) table.push(row.map(cellText))
-  const lines = table.toString().split('\n')
-  return `${lines.map((line) => line.trimEnd()).join('\n')}\n`
+  const lines = [head, ...rows.map((row) => row.map(cellText))]
+  const widths = head.map((_, at) => lines.reduce((most, line) => Math.max(most, widthOf(line[at] ?? '')), 0))
+  const padded = (text: string, at: number): string => text + ' '.repeat(Math.max(0, (widths[at] ?? 0) - widthOf(text)))
+  return lines.map((line) => `${line.map(padded).join('  ').trimEnd()}\n`).join('')
+}
+
+/** The library only measures wide characters, because its layout takes minutes for 100,000 rows. */
+function widthOf(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length
+  const table = new Table({ head: [text], style: { 'padding-left': 0, 'padding-right': 0 } })
+  table.toString()
+  return table.options.colWidths[0]!
 }
 
 function cellText(cell: Cell): string {

@@ -155,7 +155,9 @@ export class Lease {
 
   #abortIfEnded(): void {
     if (this.#ending === undefined) return
-    const { why, cause } = this.#ending
+    const { cause } = this.#ending
+    const isDenied = hasCode(cause, 'PERMISSION_DENIED') || hasCode(cause, 'UNAUTHENTICATED')
+    const why = isDenied ? `${this.#ending.why}: ${cause.message}` : this.#ending.why
     this.#controller?.abort(
       new ClientError('LEASE_NOT_FOUND', why, { outcome: 'not-applied', retryable: false, cause }),
     )

@@ -79,7 +79,7 @@ export class MemberRequests {
       if (!raft.isLeader) {
         if (attempt > 1 && raft.leaderId !== undefined) return { successor: raft.leaderId }
         const request = { order, timeoutMs: timeoutMs * LEADER_SHARE, followsRedirect: true }
-        const asked = attempt > 1 || leader === roster.self.id ? undefined : leader
+        const asked = attempt === 1 && leader !== undefined && leader !== roster.self.id ? leader : undefined
         return (await askLeader('members', request, timeoutMs, asked)) as MembersAnswer | Redirect
       }
       if (order.action === 'distrust') return this.#distrust(order.names[0])

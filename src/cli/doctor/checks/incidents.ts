@@ -48,7 +48,7 @@ function expiredLocks(nodes: readonly NodeReport[]): Finding[] {
   return [
     note(
       `${count} ${count === 1 ? 'lock' : 'locks'} expired ${RECENTLY}`,
-      'no renewal arrived within the TTL: the holder crashed, was blocked, or could not reach a leader',
+      'no renewal arrived within the TTL: the holder crashed, was blocked, lost its access, or could not reach a leader',
       'check the holder for a blocked event loop and network errors, or use a longer TTL',
     ),
   ]
