@@ -126,15 +126,20 @@ describe('a database with five SSTables and a log', () => {
     },
   )
 
-  it('yields no copy that passes for intact if the length of any manifest record is damaged', async () => {
+  it('yields no copy that passes for intact if any manifest record is cut off or has a damaged length', async () => {
     const { from } = await filled()
     const { manifest, edits } = await readVersion(from)
     for (const [, start] of [...logRecords(edits, 0)].slice(1, -1)) {
-      const [damaged, to] = [Buffer.from(edits), await directoryIn(tmpdir())]
+      const damaged = Buffer.from(edits)
       damaged[start + 5] ^= 0x40
-      await fs.writeFile(`${from}/${manifest}`, damaged)
-      await copyDatabase(from, to)
-      await expect(readIntactVersion(to), `byte ${start}`).rejects.toThrow('is corrupt')
+      for (const content of [damaged, edits.subarray(0, start)]) {
+        const to = await directoryIn(tmpdir())
+        await fs.writeFile(`${from}/${manifest}`, content)
+        await expect(
+          copyDatabase(from, to).then(() => readIntactVersion(to)),
+          `byte ${start}`,
+        ).rejects.toThrow(/is corrupt|log failed with ENOENT/)
+      }
     }
   })
 

@@ -10,7 +10,7 @@
 import { constants, promises as fs } from 'node:fs'
 import { FileSystemError } from '../../errors.ts'
 import { linkOrCopy, syncFile } from '../../../platform/files.ts'
-import { readVersion, type ManifestVersion } from './leveldb-manifest.ts'
+import { fileName, readVersion, type ManifestVersion } from './leveldb-manifest.ts'
 import { readIntactVersion } from './torn-manifest.ts'
 
 /** Does most of the work of a later `copyDatabase`. Writes may continue meanwhile. */
@@ -25,10 +25,8 @@ export async function prepareDatabaseCopy(from: string, to: string): Promise<voi
 export async function copyDatabase(from: string, to: string, read = readVersion): Promise<void> {
   try {
     await copyNewLogs(from, to)
+    // The manifest keeps an incomplete end, which may be damage. Opening the copy decides that.
     const { manifest, edits } = await linkVersion(from, to, read)
-    // The manifest keeps an incomplete end, which may be damage. Opening the copy decides that, and needs the empty log
-    // that a flush may have started meanwhile.
-    await copyNewLogs(from, to)
     await fs.writeFile(`${to}/${manifest}`, edits)
     await fs.writeFile(`${to}/CURRENT`, `${manifest}\n`)
   } catch (error) {
@@ -57,13 +55,18 @@ async function copyNewLogs(from: string, to: string): Promise<void> {
 async function linkVersion(from: string, to: string, read: typeof readVersion): Promise<ManifestVersion> {
   const linked = new Set(await filesIn(to, '.ldb'))
   let version: ManifestVersion
-  let deleted: readonly string[] = []
+  let deleted: string[] = []
   do {
     version = await read(from)
-    // LevelDB deletes an SSTable only after it has written a version without it.
+    // LevelDB deletes a file only after it has written a version without it.
     for (const name of deleted)
-      if (version.tables.has(name)) throw new FileSystemError('ENOENT', 'link', `${from}/${name}`)
+      if (version.tables.has(name) || name === logOf(version))
+        throw new FileSystemError('ENOENT', 'link', `${from}/${name}`)
     deleted = await linkTables(from, to, version, linked)
+    // A flush may have started an empty log. Without its log, a version would open and silently lack writes.
+    await copyNewLogs(from, to)
+    if (read !== readIntactVersion && !(await filesIn(to, '.log')).includes(logOf(version)))
+      deleted.push(logOf(version))
   } while (deleted.length > 0)
   for (const name of linked) if (!version.tables.has(name)) await fs.rm(`${to}/${name}`)
   return version
@@ -81,6 +84,8 @@ async function linkTables(
       await unlessDeleted(linkOrCopy(`${from}/${name}`, `${to}/${name}`).then(() => linked.add(name)))
   return [...tables.keys()].filter((name) => !linked.has(name))
 }
+
+const logOf = ({ logNumber }: ManifestVersion): string => fileName(logNumber, 'log')
 
 const filesIn = async (directory: string, suffix: string): Promise<string[]> =>
   (await fs.readdir(directory)).filter((name) => name.endsWith(suffix))
