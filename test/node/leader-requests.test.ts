@@ -5,13 +5,13 @@ import { ControlPlane } from '../../src/node/cluster/control-plane.ts'
 const order = { action: 'demote', names: ['n1'] }
 
 /** The control plane of a node that follows another one. */
-function follower(control) {
+function follower(control, name = 'n3') {
   const transport = { control, hello: () => undefined }
   return new ControlPlane(
     {},
     { transport, clock: { now: () => 0 } },
     { raft: { isLeader: false, leaderId: 'leader' } },
-    { integrity: {} },
+    { integrity: {}, roster: { self: { id: name, name } } },
   )
 }
 
@@ -20,4 +20,13 @@ it('a membership request has an unknown outcome if the leader, or the next leade
   await expect(former.changeMembers(order, 200)).rejects.toMatchObject({ outcome: 'unknown' })
   const asking = follower((_to, kind, body) => former.handle({}, kind, body))
   await expect(asking.changeMembers(order, 200)).rejects.toMatchObject({ outcome: 'unknown' })
+})
+
+it('a former leader redirects its own removal, but relays it for a node of an earlier release', async () => {
+  const former = follower(async () => ({ ok: { voters: 2 } }), 'n1')
+  const request = { order: { ...order, action: 'remove' }, timeoutMs: 200 }
+  expect(await former.handle({}, 'members', { ...request, followsRedirect: true })).toEqual({
+    ok: { successor: 'leader' },
+  })
+  expect(await former.handle({}, 'members', request)).toEqual({ ok: { voters: 2 } })
 })

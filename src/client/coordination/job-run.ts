@@ -172,5 +172,9 @@ const unrecorded = (code: ClientErrorCode, problem: string, cause?: unknown): Cl
 async function isTakenAway(core: ClientCore, lock: Lock, error: unknown, call: CallOptions): Promise<boolean> {
   const isFenced = hasCode(error, 'PRECONDITION_FAILED') && error.details['reason'] === 'fenced'
   if (!isFenced && !hasCode(error, 'SESSION_EXPIRED')) return false
-  return (await core.run(lockInfoRequest(lock.name), call)).holder?.token !== lock.token
+  const info = await core.run(lockInfoRequest(lock.name), call).catch((failure: unknown) => {
+    // If in doubt, the run counts towards the limit.
+    if (!isOutage(failure)) throw failure
+  })
+  return info?.holder?.token !== lock.token
 }

@@ -60,7 +60,7 @@ export class MemberRequests {
     const endMs = clock.now() + withinMs
     let successor: NodeId | undefined
     for (let attempt = 1; attempt <= ATTEMPTS_MAX + 1; attempt++) {
-      const result = await this.orderOrRedirect(order, endMs - clock.now(), successor)
+      const result = await this.#attempt(order, endMs - clock.now(), successor)
       if (!('successor' in result)) return result
       successor = result.successor
     }
@@ -71,7 +71,13 @@ export class MemberRequests {
    * A leader that the request removes hands over, and names its successor. It must not relay the request, because it
    * would be disconnected before it could respond.
    */
-  async orderOrRedirect(order: MemberRequest, withinMs: number, leader?: NodeId): Promise<MembersAnswer | Redirect> {
+  async orderOrRedirect(order: MemberRequest, withinMs: number): Promise<MembersAnswer | Redirect> {
+    const { isLeader, leaderId } = this.#parts.raft
+    const hasHandedOver = !isLeader && leaderId !== undefined && order.action === 'remove' && this.#concernsSelf(order)
+    return hasHandedOver ? { successor: leaderId } : await this.#attempt(order, withinMs)
+  }
+
+  async #attempt(order: MemberRequest, withinMs: number, leader?: NodeId): Promise<MembersAnswer | Redirect> {
     const { raft, roster, membership, askLeader, clock } = this.#parts
     const endMs = clock.now() + withinMs
     for (let attempt = 1; ; attempt++) {
