@@ -339,7 +339,7 @@ export class Client {
    * outcome is `unknown`.
    */
   async revert(keys: PastKeys, options: RevertOptions): Promise<RevertResult> {
-    return this.#core.drain.write('revert', () => revert(this.#core, keys, options))
+    return this.#core.drain.write('revert', 'new', () => revert(this.#core, keys, options))
   }
 
   // Transactions
@@ -364,7 +364,7 @@ export class Client {
     checkOptions(options, ALLOWED.noted)
     checkObject(document, 'the document of a transaction')
     const request = jsonRequest('txn', '/v1/txn', document, parseNodeJson)
-    return this.#core.drain.write('txn', () => this.#core.runWrite(request, options))
+    return this.#core.drain.write('txn', 'new', () => this.#core.runWrite(request, options))
   }
 
   /**
@@ -377,7 +377,7 @@ export class Client {
     options: TransactionOptions = {},
   ): Promise<T> {
     // `Drain.write` would push the caller out of the stack traces that locate a misuse.
-    this.#core.drain.beginWrite('transaction')
+    this.#core.drain.beginWrite('transaction', 'new')
     try {
       return await runOptimisticTransaction(this.#core, body, options)
     } finally {
@@ -508,7 +508,7 @@ export class Client {
     }
     const run = async (): Promise<T> => runLocked(await this.lock(name, options), start, options.timeoutMs)
     const running = run()
-    drain.trackLocked(running)
+    drain.track(running, { kind: 'with-lock' })
     return await running
   }
 

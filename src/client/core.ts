@@ -119,7 +119,7 @@ export class ClientCore implements CallHost {
     const running = this.#queue.mustWait
       ? this.#queue.wait(request.name, options, () => this.#runNow(request, settings))
       : this.#runNow(request, settings)
-    return request.kind === 'read' ? running : this.drain.write(request.name, () => running, true)
+    return request.kind === 'read' ? running : this.drain.write(request.name, 'continuation', () => running)
   }
 
   async #runNow<T>(request: ClientRequest<T>, settings: CallSettings): Promise<T> {
@@ -169,8 +169,7 @@ export class ClientCore implements CallHost {
    */
   async write(command: ClientCommand, options: WriteCallOptions, checking?: Promise<void>): Promise<AcceptedResult> {
     this.#markHandled(checking)
-    // Renewals, releases and the commits of running transactions continue until the client is closed.
-    this.drain.beginWrite(options.name, options.isRepeatable === true || options.name === 'transaction')
+    this.drain.beginWrite(options.name, options.admitAs ?? 'new')
     try {
       return await this.#write(command, options, checking)
     } finally {
@@ -200,7 +199,7 @@ export class ClientCore implements CallHost {
   /** Takes its position in the order of the calls now, and executes the command once it is known. */
   writeWhenReady(prepared: Promise<AnnotatedCommand>, options: WriteCallOptions): Promise<AcceptedResult> {
     this.#markHandled(prepared)
-    return this.drain.write(options.name, () => this.#writeWhenReady(prepared, options))
+    return this.drain.write(options.name, options.admitAs ?? 'new', () => this.#writeWhenReady(prepared, options))
   }
 
   /** If a shutdown rejects the write, nothing else awaits its preparation. */

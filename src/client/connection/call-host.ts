@@ -22,6 +22,12 @@ export interface Closable {
   close(): void
 }
 
+/**
+ * The last phase of a shutdown rejects a `new` write. A `continuation` belongs to work that was admitted earlier, such
+ * as a renewal, a release or the commit of a running transaction.
+ */
+export type WriteKind = 'new' | 'continuation'
+
 export interface WriteCallOptions extends CallOptions {
   /** The method name used in error messages, such as `put`. */
   readonly name: string
@@ -29,8 +35,13 @@ export interface WriteCallOptions extends CallOptions {
   readonly note?: string | undefined
   /** The command is idempotent and needs no session. */
   readonly isRepeatable?: boolean
+  /** Default: `new`. */
+  readonly admitAs?: WriteKind | undefined
   /** In any other store, the command fails with PRECONDITION_FAILED. */
   readonly onlyIn?: StoreIdentity | undefined
   /** Bypasses the call queue and uses separate connections. Used for keep-alives. */
   readonly isUrgent?: boolean
 }
+
+/** The options of an idempotent write for a lease, a lock or a waiter. A shutdown lets it pass. */
+export const UPKEEP = { isRepeatable: true, admitAs: 'continuation' } as const

@@ -59,7 +59,7 @@ export class Candidacy implements AsyncDisposable {
     }
     this.#ended = supervisor.endAfter(supervisor.run(attempt, policy))
     core.finishBeforeClosing(this.#ended)
-    core.drain.track(this.#ended, supervisor)
+    core.drain.track(this.#ended, { kind: 'background', object: supervisor })
   }
 
   /** Whether this candidate leads now. */
@@ -110,7 +110,7 @@ export class Candidacy implements AsyncDisposable {
       }
       const call = this.#work(leadership, work).then(onReturn)
       this.#calls.add(call)
-      drain.track(call)
+      drain.track(call, { kind: 'leader' })
       void call.then(() => this.#calls.delete(call))
       await stopped
       // The lease is still being renewed, so nobody else is elected meanwhile.

@@ -3,7 +3,7 @@ import type { ClientCommand } from '../../api/commands.ts'
 import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { Call } from '../connection/call.ts'
-import type { WriteCallOptions } from '../connection/call-host.ts'
+import { UPKEEP, type WriteCallOptions } from '../connection/call-host.ts'
 import { detached } from '../connection/detached.ts'
 import { leaderCheck } from '../connection/health-check.ts'
 import { pause } from '../connection/pause.ts'
@@ -82,7 +82,7 @@ export async function grant(
 ): Promise<boolean> {
   const { id: lease, ttlMs, mayExist } = term
   const command = { op: 'lease-grant', lease, ttlMs } as const
-  const options = { name: 'lease', isRepeatable: true, timeoutMs, signal }
+  const options = { name: 'lease', ...UPKEEP, timeoutMs, signal }
   term.mayExist = true
   try {
     await (isForKey ? grantInSession(core, command, options) : core.write(command, options))
@@ -118,7 +118,7 @@ export async function keepAlive(
 ): Promise<Extract<AcceptedResult, { kind: 'lease' }>> {
   const result = await core.write(
     { op: 'lease-keep-alive', lease },
-    { ...options, name: 'keepAlive', isRepeatable: true, isUrgent: true },
+    { ...options, name: 'keepAlive', ...UPKEEP, isUrgent: true },
   )
   if (result.kind !== 'lease') throw unexpectedResultError('keepAlive', result)
   return result

@@ -1,5 +1,6 @@
 // Leases with automatic keep-alives. The client considers a lease lost once 90% of its TTL has passed since the last
 // successful request was sent, so the lease's signal is aborted before the store can expire it.
+import { UPKEEP } from '../connection/call-host.ts'
 import { isOtherStore } from '../../api/store-identity.ts'
 import type { ClientCore } from '../core.ts'
 import { hasCode, isOutage, Supervisor } from '../connection/supervisor.ts'
@@ -96,7 +97,7 @@ export class Lease {
     const valid = toleratedOptions(this.#core.checks, options, ALLOWED.noted)
     this.#giveUp('the lease was revoked')
     try {
-      await this.#core.write({ op: 'lease-revoke', lease: this.id }, { ...valid, name: 'revoke', isRepeatable: true })
+      await this.#core.write({ op: 'lease-revoke', lease: this.id }, { ...valid, name: 'revoke', ...UPKEEP })
     } catch (error) {
       if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
     }

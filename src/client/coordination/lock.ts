@@ -1,4 +1,5 @@
 // Held locks, and the holders and waiters of locks and elections as others see them. lock-queue.ts acquires them.
+import { UPKEEP } from '../connection/call-host.ts'
 import { Mismatch, parseShape } from '../../api/json/shape.ts'
 import { electionLeader, LockInfoAnswer, type LockPlace } from '../../api/json/coordination.ts'
 import { isOtherStore } from '../../api/store-identity.ts'
@@ -87,7 +88,7 @@ export async function leaveQueue(
   options: CallOptions,
 ): Promise<void> {
   lease.abandon(`the ${kind} was released`)
-  const call = { ...options, name: 'release', isRepeatable: true, onlyIn: issuerOf(held) }
+  const call = { ...options, name: 'release', ...UPKEEP, onlyIn: issuerOf(held) }
   const unlock = { op: 'unlock', kind, name: keyString(name), token: held.token } as const
   // In a store that was restored or created again, the same token may belong to another holder. Lease IDs are unique.
   const revoke = (): Promise<unknown> =>

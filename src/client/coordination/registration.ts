@@ -111,7 +111,7 @@ export class KeptRegistration implements UpdatableRegistration {
     this.#supervisor = supervisor
     this.#ended = this.#run(supervisor.run(() => this.#attempt(), this.#policy))
     core.finishBeforeClosing(this.#ended)
-    core.drain.track(this.#ended, supervisor)
+    core.drain.track(this.#ended, { kind: 'background', object: supervisor })
   }
 
   get ready(): Promise<void> {

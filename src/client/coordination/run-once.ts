@@ -45,7 +45,7 @@ export class Jobs {
     const supervisor = new Supervisor(core, { ...lockOptions, name: 'runOnce', isNested: true })
     const unlisten = core.context.abortListeners.add(core.closed, () => supervisor.shutDown())
     const result = this.#joinOrStart({ job, slot, body, rememberMs, lockOptions, supervisor })
-    core.drain.track(result, supervisor, true)
+    core.drain.track(result, { kind: 'waiter', object: supervisor })
     try {
       return await result
     } finally {

@@ -6,6 +6,7 @@
 //
 // Both writes are conditional on the key's revision, so only one succeeds. Clients of 0.5.0 and earlier ignore the
 // values. They count every key ahead of their own, which can only make them wait longer.
+import { UPKEEP } from '../connection/call-host.ts'
 import { CLAIM_VERSION } from '../../api/cluster-version.ts'
 import { WAITER_SILENCE_MS } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
@@ -48,7 +49,7 @@ export async function replaceValue(
 ): Promise<boolean> {
   try {
     const put = putCommand(key, value, { lease, ifRevision: revision })
-    await core.write(put, { name: 'put', isRepeatable: true, timeoutMs, signal })
+    await core.write(put, { name: 'put', ...UPKEEP, timeoutMs, signal })
     return true
   } catch (error) {
     if (hasCode(error, 'PRECONDITION_FAILED')) return false

@@ -1,6 +1,7 @@
 // The queue that implements semaphores and read-write locks. Each client creates a leased key under a common prefix,
 // and the keys are ordered by creation revision. A client watches the prefix and uses the keys ahead of its own to
 // decide when it may proceed.
+import { UPKEEP } from '../connection/call-host.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
 import { follow, type Follower } from '../watches/change-feed.ts'
@@ -95,7 +96,7 @@ export async function acquireHold(core: ClientCore, queue: KeyQueue, options: Li
     await grant(core, entry, { timeoutMs, signal }, { isForKey: true })
     // The write needs no session, because a retry does not change the key's position and the key cannot outlive the
     // lease. If the lease has already expired, `awaitTurn` finds no key.
-    await core.write(put, { name: 'put', isRepeatable: true, timeoutMs, signal }).catch((error: unknown) => {
+    await core.write(put, { name: 'put', ...UPKEEP, timeoutMs, signal }).catch((error: unknown) => {
       if (!hasCode(error, 'LEASE_NOT_FOUND') && !hasCode(error, 'PRECONDITION_FAILED')) throw error
     })
   }

@@ -86,7 +86,7 @@ export async function waitInQueue<T>(
   const supervisor = new Supervisor(core, { ...options, name: protocol.name, subject: protocol.subject })
   const waiting = new Waiter(core, supervisor, protocol, options).run()
   core.finishBeforeClosing(waiting)
-  core.drain.track(waiting, supervisor, true)
+  core.drain.track(waiting, { kind: 'waiter', object: supervisor })
   // Without a signal, only `close` ends the wait, and it limits the time for the removal itself.
   if (options.signal === undefined) return waiting
   const settled = new AbortController()

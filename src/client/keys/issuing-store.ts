@@ -1,5 +1,6 @@
 // Rejects a lock, a leadership or a lease that is used in a store other than the one that issued it. A store cannot
 // detect a foreign fence itself, because the tokens of every store start at 1.
+import type { WriteKind } from '../connection/call-host.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { readRequest } from '../connection/requests.ts'
@@ -16,6 +17,12 @@ interface IssuedObjects extends NotedOptions {
   readonly lease?: Lifetime['lease']
 }
 
+interface TransactionContext {
+  readonly leases?: readonly Lifetime['lease'][] | undefined
+  readonly readFrom?: StoreIdentity | undefined
+  readonly admitAs?: WriteKind
+}
+
 /**
  * Executes a write that may use a fence or leases. A fenced write is applied only in the store that issued the fence,
  * even if that store is replaced while the write is being retried. Otherwise `readFrom` can name its store.
@@ -25,12 +32,11 @@ export function writeAsIssued(
   command: ClientCommand,
   name: string,
   options: IssuedObjects,
-  leases?: readonly Lifetime['lease'][],
-  readFrom?: StoreIdentity,
+  { leases, readFrom, admitAs }: TransactionContext = {},
 ): Promise<AcceptedResult> {
   const { timeoutMs, signal, note, fence } = options
-  const onlyIn = issuerOf(fence) ?? readFrom
-  const write = core.write(command, { name, timeoutMs, signal, note, onlyIn }, checkIssuers(core, options, leases))
+  const call = { name, timeoutMs, signal, note, admitAs, onlyIn: issuerOf(fence) ?? readFrom }
+  const write = core.write(command, call, checkIssuers(core, options, leases))
   return beforeRelease(core, write, options, leases)
 }
 

@@ -35,7 +35,7 @@ export async function put(
   const isPlain = prev !== true && fence === undefined && lease === undefined
   if (!isPlain || !core.metadata.isEmpty(note) || core.order.mustWait)
     return putResult(await writeAsIssued(core, command, 'put', options), key)
-  core.drain.beginWrite('put')
+  core.drain.beginWrite('put', 'new')
   try {
     return putResult(core.answer('put', await core.writeInSession(command, { name: 'put', timeoutMs, signal })), key)
   } finally {
@@ -52,7 +52,7 @@ export async function remove(core: ClientCore, key: Key, given: DeleteOptions): 
 /** Sends the write of a client without sessions. */
 function runAlone<T>(core: ClientCore, request: ClientRequest<T>, options: PutOptions | DeleteOptions): Promise<T> {
   const run = (): Promise<T> => core.runWrite(restrictToStore(request, issuerOf(options.fence)), options)
-  const write = core.drain.write(request.name, () => checkIssuers(core, options)?.then(run) ?? run())
+  const write = core.drain.write(request.name, 'new', () => checkIssuers(core, options)?.then(run) ?? run())
   return beforeRelease(core, write, options)
 }
 

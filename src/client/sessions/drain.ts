@@ -5,6 +5,7 @@
 // While it is draining, only running `withLock` functions may start locked work. Once all locked work has ended, it is
 // flushing: it rejects new writes, because a steady stream of them would keep the client from ever being idle.
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { WriteKind } from '../connection/call-host.ts'
 import type { ClientClock } from '../connection/transport.ts'
 import { shutdownError } from '../errors/client-error.ts'
 
@@ -33,6 +34,15 @@ interface Stoppable {
   shutDown(): void
 }
 
+/** Work that a shutdown waits for. */
+type TrackedWork =
+  /** A call of `withLock`, or the function of a leader. */
+  | { readonly kind: 'with-lock' | 'leader' }
+  /** It is stopped, but not while the `withLock` function that started it is running. */
+  | { readonly kind: 'waiter'; readonly object: Stoppable }
+  /** A registration or a candidacy. It is stopped immediately. One that starts during the shutdown is like a waiter. */
+  | { readonly kind: 'background'; readonly object: Stoppable }
+
 export class Drain {
   #phase: 'open' | 'draining' | 'flushing' = 'open'
   #isClosed = false
@@ -54,23 +64,20 @@ export class Drain {
     throw shutdownError(name)
   }
 
-  /** Makes a shutdown wait for `work`, and stop the object that does it. Nested waiters are not stopped. */
-  track(work: Promise<unknown>, object?: Stoppable, isWaiter = false): void {
+  /** Makes a shutdown wait until `running` has settled. */
+  track(running: Promise<unknown>, work: TrackedWork): void {
     this.#work++
-    if (object !== undefined) this.#objects.set(object, isWaiter || this.hasBegun ? LOCKED_CALL.getStore() : undefined)
+    const caller = LOCKED_CALL.getStore()
+    if (work.kind === 'with-lock') this.#locked.add(running)
+    if (work.kind === 'waiter') this.#objects.set(work.object, caller)
+    if (work.kind === 'background') this.#objects.set(work.object, this.hasBegun ? caller : undefined)
     const end = (): void => {
       this.#work--
-      this.#locked.delete(work)
-      if (object !== undefined) this.#objects.delete(object)
+      this.#locked.delete(running)
+      if ('object' in work) this.#objects.delete(work.object)
       this.#notify()
     }
-    work.then(end, end)
-  }
-
-  /** Tracks a call of `withLock`. */
-  trackLocked(call: Promise<unknown>): void {
-    this.#locked.add(call)
-    this.track(call)
+    running.then(end, end)
   }
 
   /** Resolves when none of the clients that shut down together has a call of `withLock` left. */
@@ -79,9 +86,9 @@ export class Drain {
     if (calls.length > 0) await Promise.allSettled(calls).then(() => this.whenUnlocked())
   }
 
-  /** Pair it with `endWrite`. `continues` marks a step of a call that was admitted earlier. */
-  beginWrite(name: string, continues = false): void {
-    if (this.#phase === 'flushing' && !continues) throw shutdownError(name)
+  /** Pair it with `endWrite`. */
+  beginWrite(name: string, kind: WriteKind): void {
+    if (this.#phase === 'flushing' && kind === 'new') throw shutdownError(name)
     this.#writes++
   }
 
@@ -90,8 +97,8 @@ export class Drain {
   }
 
   /** Runs a write between `beginWrite` and `endWrite`, at the cost of another promise. */
-  async write<T>(name: string, start: () => Promise<T>, continues = false): Promise<T> {
-    this.beginWrite(name, continues)
+  async write<T>(name: string, kind: WriteKind, start: () => Promise<T>): Promise<T> {
+    this.beginWrite(name, kind)
     try {
       return await start()
     } finally {

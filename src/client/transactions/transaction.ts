@@ -217,14 +217,11 @@ export class Transaction {
     const command = { op: 'txn', compares, success, failure: [], ...fenceOf(fence) } as const
     const options = { ...this.#options, fence, note }
     try {
-      const result = await writeAsIssued(
-        this.#core,
-        command,
-        'transaction',
-        options,
-        this.#leases,
-        this.#reader.store.identity,
-      )
+      const result = await writeAsIssued(this.#core, command, 'transaction', options, {
+        leases: this.#leases,
+        readFrom: this.#reader.store.identity,
+        admitAs: 'continuation',
+      })
       if (result.kind !== 'txn') throw unexpectedResultError('transaction', result)
       return result.succeeded
     } catch (error) {

@@ -115,7 +115,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
       checks.written(operation.key)
       if (command.compares.length === 0) checks.bypass.writtenByClient(operation.key)
     }
-    const result = await writeAsIssued(this.#core, command, 'txn', options, this.#leases())
+    const result = await writeAsIssued(this.#core, command, 'txn', options, { leases: this.#leases() })
     if (result.kind !== 'txn') throw unexpectedResultError('txn', result)
     return this.#outcome(result)
   }
