@@ -2,11 +2,13 @@
 // is still in progress, so that start must find the same member with the same vote and log.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { asError } from '../lib/errors.ts'
 import type { FatalCode } from '../node/errors.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { lostFile } from '../storage/file-monitor.ts'
 import { withoutAdvice } from '../storage/state-db/format/errors.ts'
+import type { LogEnd } from '../storage/wal/raft-log.ts'
 import { fatalCodeOf } from './restart-policy.ts'
 
 /** The most restarts in a row. A node that has run for STABLE_MS starts a new count. */
@@ -23,10 +25,16 @@ const LOSSES: ReadonlySet<FatalCode | undefined> = new Set<FatalCode>([
   'ENOENT',
 ])
 
+/** Closing and opening an intact directory changes none of this. */
+export interface DurableFacts extends LogEnd {
+  readonly nodeId: string
+  readonly incarnation: string
+}
+
 export interface Reopening {
   readonly attempt: number
-  /** Describes the identity, vote and log of the previous run. Call it after that node has closed. */
-  readonly describe: () => string
+  /** Returns the facts of the previous run. Call it after that node has closed. */
+  readonly facts: () => DurableFacts
 }
 
 /** By data directory, because an application may restart its node with nothing but the same configuration. */
@@ -51,9 +59,13 @@ export function takeReopening(dataDir: string): Reopening | undefined {
   return reopening
 }
 
-export function checkUnchanged(dataDir: string, { describe }: Reopening, found: string): void {
-  if (found !== describe()) throw lostFile(dataDir, `the data changed from (${describe()}) to (${found})`)
+export function checkUnchanged(dataDir: string, before: DurableFacts, found: DurableFacts): void {
+  if (isDeepStrictEqual(found, before)) return
+  throw lostFile(dataDir, `the data changed from (${describe(before)}) to (${describe(found)})`)
 }
+
+const describe = ({ nodeId, incarnation, last, term, votedFor }: DurableFacts): string =>
+  `member ${nodeId}/${incarnation}, entry ${last.index} of term ${last.term}, vote for ${votedFor ?? 'nobody'} in term ${term}`
 
 /** Reports a loss as FILES_LOST, so that no service manager starts the node again once its directory is empty. */
 export function reopeningFailure(dataDir: string, error: unknown): unknown {

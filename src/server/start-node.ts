@@ -36,6 +36,7 @@ import {
   reopeningFailure,
   REQUIRED_FILES,
   takeReopening,
+  type DurableFacts,
   type Reopening,
 } from './reopening.ts'
 import { fatalCodeOf } from './restart-policy.ts'
@@ -230,9 +231,9 @@ function guardRestarts(
   { states, log, monitor }: Awaited<ReturnType<typeof openStorage>>,
   reopening: Reopening | undefined,
 ): (failure: Error) => Promise<Error> {
-  const describe = (): string => `member ${identity.nodeId}/${incarnations.own}, ${log.describeEnd()}`
-  if (reopening !== undefined) checkUnchanged(path, reopening, describe())
-  const run = { describe, attempt: reopening?.attempt ?? 0 }
+  const facts = (): DurableFacts => ({ nodeId: identity.nodeId, incarnation: incarnations.own, ...log.end })
+  if (reopening !== undefined) checkUnchanged(path, reopening.facts(), facts())
+  const run = { facts, attempt: reopening?.attempt ?? 0 }
   const startedAtMs = systemClock.now()
   return async (failure) => {
     const error = await monitor.explain(failure)

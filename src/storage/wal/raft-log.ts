@@ -3,7 +3,7 @@
 import { assert, present } from '../../lib/assert.ts'
 import { asError } from '../../lib/errors.ts'
 import type { Logger, LogWrite, RaftStorage, RecoveredLog } from '../../node/ports.ts'
-import type { HardState, LogIndex, LogSlice, SnapshotMeta } from '../../raft/index.ts'
+import type { EntryId, HardState, LogIndex, LogSlice, SnapshotMeta } from '../../raft/index.ts'
 import { LogFailedError } from '../errors.ts'
 import { FRAME_FORMAT, FRAME_HEADER_BYTES, paddedFrameBytes, sealFrame, type Epoch } from './frame.ts'
 import { readEntries, type ReadRange } from './log-reader.ts'
@@ -39,6 +39,8 @@ interface Placement {
   /** File offset of the write. */
   readonly position: number
 }
+
+export type LogEnd = Pick<HardState, 'term' | 'votedFor'> & { readonly last: EntryId }
 
 export class DiskRaftLog implements RaftStorage {
   #recovered: RecoveredLog | undefined
@@ -92,10 +94,9 @@ export class DiskRaftLog implements RaftStorage {
     return (this.#compaction ?? this.#positions.base).index + 1
   }
 
-  /** Describes the last entry and the vote. Closing and opening an intact log does not change the text. */
-  describeEnd(): string {
+  get end(): LogEnd {
     const [{ last }, { term, votedFor }] = [this.#positions, this.#hardState]
-    return `entry ${last.index} of term ${last.term}, vote for ${votedFor ?? 'nobody'} in term ${term}`
+    return { last: { index: last.index, term: last.term }, term, votedFor }
   }
 
   get sizeBytes(): number {

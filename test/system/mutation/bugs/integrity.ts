@@ -112,7 +112,7 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S10h',
     what: 'a node reopens a directory with another log',
-    patches: [src('server/reopening.ts', 'found !== describe()', "found === ''")],
+    patches: [src('server/reopening.ts', 'isDeepStrictEqual(found, before)', 'isDeepStrictEqual(found, found)')],
     ...onDisk(REOPENED, 'older copy'),
   },
   {
