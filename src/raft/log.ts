@@ -8,6 +8,7 @@
 //
 // `persistedIndex` lies anywhere above `emitted`: on a leader it may trail the commit index, since the others can be
 // faster.
+import { firstBetween } from '../lib/first-index.ts'
 import { assert, present } from '../lib/assert.ts'
 import { equalBytes } from '../lib/bytes.ts'
 import { openConfiguration } from './conf-state-codec.ts'
@@ -175,15 +176,9 @@ export class RaftLog {
    * min(`index`, `base`).
    */
   lastWithTermAtMost(index: LogIndex, term: Term): LogIndex {
-    let low = this.#base.index
-    let high = Math.min(index, this.lastIndex)
-    if (high <= low) return high
-    while (low < high) {
-      const middle = Math.ceil((low + high) / 2)
-      if (this.#at(middle)!.term <= term) low = middle
-      else high = middle - 1
-    }
-    return low
+    const last = Math.min(index, this.lastIndex)
+    if (last <= this.#base.index) return last
+    return firstBetween(this.#base.index + 1, last + 1, (at) => this.#at(at)!.term > term) - 1
   }
 
   /** Appends one entry. A leader changes its log in no other way (Leader Append-Only, §3.6.3). */

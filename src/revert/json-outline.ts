@@ -1,5 +1,6 @@
 // The property names of a JSON object and of its nested objects, without the values. A parsed object can take fifty
 // times the size of its text, depending on its shape. An outline has a known size, so a request can keep it.
+import { firstBetween } from '../lib/first-index.ts'
 import { asBuffer } from '../lib/bytes.ts'
 import { isObject, type JsonObject } from '../lib/objects.ts'
 
@@ -56,13 +57,9 @@ export class JsonOutline {
   }
 
   #find(object: number, name: string): number | undefined {
-    for (let low = this.#starts[object]!, high = this.#starts[object + 1]!; low < high;) {
-      const middle = (low + high) >>> 1
-      if (this.#names[middle] === name) return middle
-      if (this.#names[middle]! < name) low = middle + 1
-      else high = middle
-    }
-    return undefined
+    const end = this.#starts[object + 1]!
+    const at = firstBetween(this.#starts[object]!, end, (index) => this.#names[index]! >= name)
+    return at < end && this.#names[at] === name ? at : undefined
   }
 }
 

@@ -1,5 +1,6 @@
 // An in-memory storage engine, backed by a sorted map. A batch becomes visible and durable when the injected scheduler
 // completes its write, so a simulated crash loses only the write in progress.
+import { firstIndex } from '../lib/first-index.ts'
 import { assert, present } from '../lib/assert.ts'
 import type {
   CompactedSlice,
@@ -70,14 +71,7 @@ class Contents {
 
   /** Position of the first key at or above `key`. */
   lowerBound(key: string): number {
-    let low = 0
-    let high = this.sorted.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.sorted[middle]! < key) low = middle + 1
-      else high = middle
-    }
-    return low
+    return firstIndex(this.sorted, (other) => other >= key)
   }
 }
 

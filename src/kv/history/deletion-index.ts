@@ -2,6 +2,7 @@
 // retained versions of its key (retained-versions.ts). This index limits the total weight of retained deletions. It
 // also records which prefixes had deletions that were not retained, so that frequent deletions under one prefix, such
 // as a job queue, restrict reverts only under that prefix. The index is part of the replicated metadata.
+import { firstIndex } from '../../lib/first-index.ts'
 import { DELETION_SHARES_VERSION, RETAINED_DELETIONS_VERSION } from '../../api/cluster-version.ts'
 import type { KeyRange } from '../../api/commands.ts'
 import { afterPrefix } from '../../api/ranges.ts'
@@ -201,13 +202,7 @@ export class DeletionIndex {
   }
 
   #countBefore(name: KeyString): number {
-    let [low, high] = [0, this.#groups.length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#groups[middle]!.prefix < name) low = middle + 1
-      else high = middle
-    }
-    return low
+    return firstIndex(this.#groups, ({ prefix }) => prefix >= name)
   }
 }
 

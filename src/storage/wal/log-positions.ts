@@ -1,5 +1,6 @@
 // Maps log entries to their frames on disk, using extents (runs of entries in one frame) and runs of equal terms.
 // Memory use grows with the number of frames, not of entries. Recovery builds the map, and appends keep it current.
+import { firstBetween, firstIndex } from '../../lib/first-index.ts'
 import { assert } from '../../lib/assert.ts'
 import type { LogEntry, EntryId, LogIndex, SnapshotMeta, Term } from '../../raft/index.ts'
 import type { Segment } from './segment-files.ts'
@@ -63,13 +64,8 @@ export class LogPositions {
   termAt(index: LogIndex): Term | undefined {
     if (index === this.base.index) return this.base.term
     if (index < this.base.index || index > this.#last.index) return undefined
-    let low = 0
-    for (let high = this.#terms.length - 1; low < high;) {
-      const middle = (low + high + 1) >> 1
-      if (this.#terms[middle]!.index <= index) low = middle
-      else high = middle - 1
-    }
-    return this.#terms[low]!.term
+    const terms = this.#terms
+    return terms[firstBetween(1, terms.length, (nth) => terms[nth]!.index > index) - 1]!.term
   }
 
   holds(id: EntryId): boolean {
@@ -141,13 +137,7 @@ export class LogPositions {
 
   /** Returns the position of the extent that contains an entry, or the number of extents if none does. */
   #at(index: LogIndex): number {
-    let low = 0
-    for (let high = this.#extents.length; low < high;) {
-      const middle = (low + high) >> 1
-      if (this.#extents[middle]!.last < index) low = middle + 1
-      else high = middle
-    }
-    return low
+    return firstIndex(this.#extents, ({ last }) => last >= index)
   }
 
   #supersedeFrom(first: LogIndex): void {

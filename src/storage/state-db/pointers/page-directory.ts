@@ -1,4 +1,5 @@
 // Keeps the pages of the pointer index in key order, and within their memory budget.
+import { firstBetween } from '../../../lib/first-index.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { Revision } from '../../../kv/types.ts'
 import type { IndexPage } from './index-page.ts'
@@ -66,14 +67,8 @@ export class PageDirectory {
   find(key: KeyString): number {
     const pages = this.#pages
     if (pages[this.#recent]!.first <= key && key < this.endOf(this.#recent)) return this.#recent
-    let low = 0
-    for (let high = pages.length; high - low > 1;) {
-      const middle = (low + high) >>> 1
-      if (pages[middle]!.first <= key) low = middle
-      else high = middle
-    }
-    this.#recent = low
-    return low
+    this.#recent = firstBetween(1, pages.length, (nth) => pages[nth]!.first > key) - 1
+    return this.#recent
   }
 
   /** Returns the position of the first page that a scan of the span visits. The span must not be empty. */

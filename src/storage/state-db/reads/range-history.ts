@@ -2,6 +2,7 @@
 // including deleted keys, and follows each record to its predecessor. Below the compact revision, it uses the retained
 // versions listed in the pointer. The cost therefore depends on the keys in the range, not on unrelated writes. Only
 // the first page scans the range; later pages continue from a saved cursor (history-cursors.ts).
+import { firstIndex } from '../../../lib/first-index.ts'
 import { compareIds } from '../../../kv/history/skip-list.ts'
 import type { KeyRecord, RetainedVersions, RevisionId } from '../../../kv/types.ts'
 import type { ChangesPage, ChangesQuery } from '../../../node/ports.ts'
@@ -194,12 +195,6 @@ function before(
 }
 
 function insert<T extends KeyPosition>(sorted: T[], item: T): void {
-  let low = 0
-  let high = sorted.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (compareIds(sorted[middle]!.at, item.at) < 0) low = middle + 1
-    else high = middle
-  }
-  sorted.splice(low, 0, item)
+  const position = firstIndex(sorted, ({ at }) => compareIds(at, item.at) >= 0)
+  sorted.splice(position, 0, item)
 }

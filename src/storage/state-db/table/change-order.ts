@@ -1,5 +1,6 @@
 // An ordered list of change ids, with a flag for changes that later ones replaced. It uses compact typed arrays outside
 // the JavaScript heap, so looking up a replaced change does not touch its encoded bytes, which may be megabytes away.
+import { firstBetween } from '../../../lib/first-index.ts'
 import { assert } from '../../../lib/assert.ts'
 import type { RevisionId } from '../../../kv/types.ts'
 
@@ -62,14 +63,7 @@ export class ChangeOrder {
     // Most revisions have one change, in which case the position is the distance from the first revision.
     const likely = at.revision - this.#revisions[0]!
     if (likely >= 0 && likely < this.#count && this.#isAt(likely, at)) return likely
-    let low = 0
-    let high = this.#count
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#isBefore(middle, at)) low = middle + 1
-      else high = middle
-    }
-    return low
+    return firstBetween(0, this.#count, (nth) => !this.#isBefore(nth, at))
   }
 
   /**
