@@ -42,7 +42,8 @@ import {
   type StoredSetting,
 } from './setting-values.ts'
 import { hasRoundedInteger } from './inexact-integers.ts'
-import { SettingsFile, type SavedSettings } from './settings-file.ts'
+import type { SavedSettings } from './file-format.ts'
+import { SettingsFile } from './settings-file.ts'
 import { UnknownSettings } from './unknown-settings.ts'
 
 /** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
