@@ -89,7 +89,7 @@ function oneOf<T extends string>(known: readonly T[], value: unknown, what: stri
 }
 
 /** Validates the name of an account or role. */
-export function checkName(value: unknown, what: string): string {
+function checkName(value: unknown, what: string): string {
   const isName = typeof value === 'string' && value.length <= AUTH_LIMITS.nameLengthMax && AUTH_NAME.test(value)
   check(
     isName,
@@ -127,7 +127,7 @@ export function checkAccount(value: unknown): Account {
 
 export const checkMode = (value: unknown): AuthMode => oneOf(AUTH_MODES, value, 'the mode')
 
-export function checkNote(value: unknown): string {
+function checkNote(value: unknown): string {
   check(
     typeof value === 'string' && value.length <= AUTH_LIMITS.noteLengthMax,
     `the note must be a string of at most ${AUTH_LIMITS.noteLengthMax} characters`,

@@ -13,17 +13,7 @@ export interface Hash64 {
 
 export const ZERO_HASH: Hash64 = { hi: 0, lo: 0 }
 
-export function addHash(a: Hash64, b: Hash64): Hash64 {
-  const carry = (a.lo >>> 0) + (b.lo >>> 0) > 0xffffffff ? 1 : 0
-  return { hi: (a.hi + b.hi + carry) | 0, lo: (a.lo + b.lo) | 0 }
-}
-
-export function subtractHash(a: Hash64, b: Hash64): Hash64 {
-  const borrow = a.lo >>> 0 < b.lo >>> 0 ? 1 : 0
-  return { hi: (a.hi - b.hi - borrow) | 0, lo: (a.lo - b.lo) | 0 }
-}
-
-/** A mutable sum: it allocates nothing per added hash, unlike the functions above. */
+/** It is mutable, so that adding a hash allocates nothing. */
 export class HashSum {
   #hi: number
   #lo: number

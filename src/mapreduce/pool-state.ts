@@ -114,7 +114,7 @@ function set<T>(map: Map<string, T>, name: string, value: T | undefined): void {
 }
 
 /** Returns the named task, creating it if necessary. */
-export function taskOf(job: JobState, name: string): TaskState {
+function taskOf(job: JobState, name: string): TaskState {
   const known = job.tasks.get(name)
   if (known !== undefined) return known
   const [, kind, number] = TASK.exec(name) ?? []

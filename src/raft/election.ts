@@ -47,7 +47,7 @@ export function isPersistingElection({ role, isVoteDurable }: Core): boolean {
  * Whether this node may campaign: it is a voter (configurations.ts), its state and log are complete, no snapshot is
  * being installed, and no write is overdue. `isBlockingLearner` has the only exception to the first condition.
  */
-export function isPromotable(core: Core): boolean {
+function isPromotable(core: Core): boolean {
   if (!core.log.configurations.mayCampaign(core.id, core.log.commitIndex)) return false
   return isFitToLead(core)
 }

@@ -35,7 +35,7 @@ export const lostClustersOf = ({
   { clusterId, members: members.map(({ name, peer }) => ({ name, peer })) },
 ]
 
-export class ClusterRunningError extends Error {
+class ClusterRunningError extends Error {
   override readonly name = 'LivingClusterError'
   readonly code = 'CLUSTER_LIVES'
 }

@@ -64,7 +64,7 @@ export interface DataDirectory {
 }
 
 /** The latest layout version. Directories of initial members use version 1. */
-export const DATA_FORMAT_VERSION = 2
+const DATA_FORMAT_VERSION = 2
 
 /** The subdirectory for the additional stores of this machine. They outlive the data of `main`. */
 export const STORES_DIRECTORY = 'stores'

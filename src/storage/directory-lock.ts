@@ -12,7 +12,7 @@ import type { FileSystem } from './file-system.ts'
 import { explainLockFailure } from './leveldb-lock-error.ts'
 
 /** File names of an empty LevelDB database. */
-export const LOCK_FILES = /^(?:CURRENT|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(?:log|dbtmp))$/
+const LOCK_FILES = /^(?:CURRENT|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(?:log|dbtmp))$/
 
 /** What file systems, file managers and version control put into a directory that is otherwise empty. */
 const HARMLESS_FILES = new Set([

@@ -18,7 +18,7 @@ import { PartitionedEngine, type PartitionStore } from '../storage/state-db/disk
 /** Runs one disk operation at a time that the simulator chooses. It may reject to simulate a disk failure. */
 export type ScheduleWork = <T>(kind: 'read' | 'write', work: () => T) => Promise<T>
 
-export const inMicrotask: ScheduleWork = async (_kind, work) => {
+const inMicrotask: ScheduleWork = async (_kind, work) => {
   await Promise.resolve()
   return work()
 }
@@ -82,7 +82,7 @@ const copyOf = (value: Buffer): Buffer => Buffer.from(value)
 
 type Write = { readonly key: string; readonly value: Buffer | undefined }
 
-export class MemoryEngine implements Engine {
+class MemoryEngine implements Engine {
   readonly #contents: Contents
   readonly #schedule: ScheduleWork
   #isWriting = false

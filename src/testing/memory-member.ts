@@ -16,7 +16,7 @@ import { MemoryStore, type ScheduleWork } from './memory-engine.ts'
 import { MemoryLogDisk } from './memory-raft-log.ts'
 
 /** Blocks disk operations while it is shut, and fails them if `failure` is set. */
-export class DiskGate {
+class DiskGate {
   #shut: Deferred<void> | undefined
   failure: Error | undefined
   /** Number of blocked operations. */

@@ -12,7 +12,7 @@ import type { NodeId } from '../raft/types.ts'
  * is its number on the wire. `introduction` is the discovery channel, on which the caller knows only the address, not
  * the callee or its cluster.
  */
-export const CHANNELS = ['raft', 'forward', 'snapshot', 'introduction', 'append'] as const
+const CHANNELS = ['raft', 'forward', 'snapshot', 'introduction', 'append'] as const
 export type Channel = (typeof CHANNELS)[number]
 
 /** An inclusive range of supported protocol versions. */

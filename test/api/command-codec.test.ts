@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
-  clusterTimeOf,
+  timesOf,
   decodeCommands,
   decodeEntry,
   encodeEntry,
@@ -83,10 +83,10 @@ describe('an entry', () => {
   test('exposes its cluster time without decoding the commands, unless its format is unknown', () => {
     fc.assert(
       fc.property(batch, (batch) => {
-        expect(clusterTimeOf(encodeBatch(batch))).toBe(batch.clusterTimeMs)
+        expect(timesOf(encodeBatch(batch))?.clusterTimeMs).toBe(batch.clusterTimeMs)
       }),
     )
-    expect(clusterTimeOf(hex('03 05 00'))).toBe(undefined)
+    expect(timesOf(hex('03 05 00'))).toBe(undefined)
   })
 
   test('is rejected if truncated anywhere or followed by an extra byte', () => {

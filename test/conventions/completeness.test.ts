@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { globSync } from 'tinyglobby'
 import { describe, expect, it } from 'vitest'
+import { SECRET_OPTIONS } from '../system/secrets/secret-inputs.ts'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { ERRORS } from '../../src/api/errors.ts'
 import { KEY_OPERATIONS } from '../../src/api/operations/key-operations.ts'
@@ -11,7 +12,7 @@ import { buildProgram } from '../../src/cli/main.ts'
 import { SECRET_INPUTS } from '../../src/cli/shared/usage-errors.ts'
 import { leaderOf } from '../../src/client/coordination/lock.ts'
 import * as client from '../../src/client/index.ts'
-import { ALLOWED, SECRET_OPTIONS } from '../../src/client/options/option-checks.ts'
+import { ALLOWED } from '../../src/client/options/option-checks.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { SETTING_NAMES, settingOf } from '../../src/server/config/settings.ts'
 import { METHODS } from '../../src/server/etcd/methods.ts'
@@ -180,7 +181,7 @@ describe('in the client', async () => {
 it('every option, flag and setting whose name suggests a secret is marked', () => {
   const flags = OPTIONS.filter(({ option }) => option.required).map(({ option }) => option.long)
   for (const [names, marked, table] of [
-    [[...ALLOWED.client], keys(SECRET_OPTIONS), 'SECRET_OPTIONS in src/client/options/option-checks.ts'],
+    [[...ALLOWED.client], keys(SECRET_OPTIONS), 'SECRET_OPTIONS in test/system/secrets/secret-inputs.ts'],
     [flags, keys(SECRET_INPUTS), 'SECRET_INPUTS in src/cli/shared/usage-errors.ts'],
     [
       SETTING_NAMES,

@@ -1,21 +1,12 @@
 // The hash of the state digest: sums can be undone, the hash is not linear, and every bit and field matters.
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import {
-  addHash,
-  equalHash,
-  Hasher64,
-  HashSum,
-  hashToHex,
-  subtractHash,
-  ZERO_HASH,
-  type Hash64,
-} from '../../src/lib/hash.ts'
+import { equalHash, Hasher64, HashSum, hashToHex, ZERO_HASH, type Hash64 } from '../../src/lib/hash.ts'
+import { addHash, subtractHash, toBigInt } from '../support/hash-sums.ts'
 import { Prng } from '../../src/lib/prng.ts'
 
 const word = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 })
 const hash: fc.Arbitrary<Hash64> = fc.record({ hi: word, lo: word })
-const toBigInt = ({ hi, lo }: Hash64): bigint => (BigInt(hi >>> 0) << 32n) | BigInt(lo >>> 0)
 const of = (...parts: (string | number | Uint8Array)[]): string => {
   const hasher = new Hasher64()
   for (const part of parts) {
@@ -30,19 +21,6 @@ const share = (key: string, value: string): Hash64 => new Hasher64().latin1(key)
 
 describe('sums of hashes', () => {
   test('are sums modulo 2^64', () => {
-    fc.assert(
-      fc.property(hash, hash, (a, b) => {
-        expect(toBigInt(addHash(a, b))).toBe(BigInt.asUintN(64, toBigInt(a) + toBigInt(b)))
-        expect(toBigInt(subtractHash(a, b))).toBe(BigInt.asUintN(64, toBigInt(a) - toBigInt(b)))
-      }),
-    )
-  })
-
-  test('are restored by subtraction', () => {
-    fc.assert(fc.property(hash, hash, (a, b) => equalHash(subtractHash(addHash(a, b), b), a)))
-  })
-
-  test('match the mutable sum', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), hash)), (steps) => {
         const sum = new HashSum()

@@ -129,8 +129,6 @@ export function timesOf(data: Uint8Array): Pick<EntryBatch, 'clusterTimeMs' | 'w
   return { clusterTimeMs: reader.varint(), wallMs: format === FORMAT.timed ? reader.varint() : undefined }
 }
 
-export const clusterTimeOf = (data: Uint8Array): number | undefined => timesOf(data)?.clusterTimeMs
-
 function decodeTag(reader: ByteReader): GroupTag {
   const member = reader.bytes(MEMBER_BYTES).toString('hex')
   const low = reader.uint32()
@@ -139,7 +137,7 @@ function decodeTag(reader: ByteReader): GroupTag {
 }
 
 /** Decodes the body of a group, which has at least one command. Values are views of `bytes`. */
-export function decodeGroup(bytes: Uint8Array): { authStamp: AuthStamp | undefined; commands: Command[] } {
+function decodeGroup(bytes: Uint8Array): { authStamp: AuthStamp | undefined; commands: Command[] } {
   const reader = new ByteReader(bytes)
   const authStamp = bytes[0] === AUTH_STAMP_NUMBER ? decodeAuthStamp(reader) : undefined
   if (reader.remaining === 0) throw new DecodeError('a group without a command')

@@ -36,7 +36,7 @@ export function check(claim: boolean, message: string): asserts claim {
 export const isNatural = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
 
 // This function runs for every put, so it builds the message only on failure.
-export function checkLength(what: string, length: number, max: number): void {
+function checkLength(what: string, length: number, max: number): void {
   if (length > max) throw new DecodeError(`${what} has ${length} bytes; the limit is ${max}`)
 }
 
@@ -46,7 +46,7 @@ export function checkKey(key: KeyString): void {
 }
 
 /** A bound may be one byte longer than a key, so that a range can contain exactly one key of maximum length. */
-export function checkRange({ from, to }: KeyRange): void {
+function checkRange({ from, to }: KeyRange): void {
   checkLength('the start of the range', from.length, WIRE_LIMITS.keyBytesMax + 1)
   if (to === undefined) return
   check(to.length > 0, 'the end of the range is empty; omit it for a range without an end')
@@ -58,7 +58,7 @@ function checkId(id: string, what: string): void {
   throw new DecodeError(`the ${what} must be 16 lower-case hexadecimal digits, not ${JSON.stringify(id)}`)
 }
 
-export function checkLease(lease: string): void {
+function checkLease(lease: string): void {
   checkId(lease, 'lease id')
   check(LEASE_ID.test(lease), `the lease id must be a positive 64-bit integer, not ${lease}`)
 }
@@ -77,7 +77,7 @@ function checkLockName(name: KeyString): void {
   checkLength('the name of the lock', name.length, WIRE_LIMITS.lockNameBytesMax)
 }
 
-export function checkDedupId(dedup: DedupId): void {
+function checkDedupId(dedup: DedupId): void {
   if (dedup.kind === 'session') {
     const { sequence, acknowledgedBelow } = dedup
     checkId(dedup.session, 'session id')
@@ -94,7 +94,7 @@ export function checkDedupId(dedup: DedupId): void {
   checkId(dedup.fingerprint, 'fingerprint of the request')
 }
 
-export function checkFence({ lock, token }: Fence): void {
+function checkFence({ lock, token }: Fence): void {
   checkLockName(lock)
   checkToken(token)
 }

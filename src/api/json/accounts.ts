@@ -36,7 +36,7 @@ export const CLUSTER_RIGHTS = ['status', 'metrics', 'backup', 'admin'] as const
 /** The name of an account or a role. */
 export const AUTH_NAME = /^[A-Za-z0-9][\w.@-]*$/
 export const AUTH_NAME_LENGTH_MAX = 64
-export const authName = refined(matching(AUTH_NAME), { maxLength: AUTH_NAME_LENGTH_MAX })
+const authName = refined(matching(AUTH_NAME), { maxLength: AUTH_NAME_LENGTH_MAX })
 
 /** Grants permissions on one key or lock, or on all names with a prefix. */
 export interface Grant extends Infer<typeof grant> {}

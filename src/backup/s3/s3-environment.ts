@@ -1,6 +1,5 @@
 // Opens a bucket using the standard AWS environment variables. Credentials come from the variables, the credentials
 // file, or a role, in this order. No service is asked for credentials unless its variables are set.
-import type { SecretKind } from '../../lib/secrets.ts'
 import { systemClock } from '../../system-clock.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { RoleCredentials } from './role-credentials.ts'
@@ -9,20 +8,6 @@ import { requestCredentials } from './role-request.ts'
 import { S3Backend } from './s3-backend.ts'
 import type { BucketOptions, S3Credentials } from './s3-client.ts'
 import { staticCredentials, type Environment } from './static-credentials.ts'
-
-/** The variables that can carry a secret. */
-export const SECRET_VARIABLES: Readonly<Record<string, SecretKind>> = {
-  AWS_SECRET_ACCESS_KEY: 'value',
-  AWS_SESSION_TOKEN: 'value',
-  AWS_SHARED_CREDENTIALS_FILE: 'file',
-  AWS_WEB_IDENTITY_TOKEN_FILE: 'file',
-  AWS_CONTAINER_AUTHORIZATION_TOKEN: 'value',
-  AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: 'file',
-  AWS_CONTAINER_CREDENTIALS_FULL_URI: 'url',
-  AWS_ENDPOINT_URL: 'url',
-  AWS_ENDPOINT_URL_S3: 'url',
-  AWS_ENDPOINT_URL_STS: 'url',
-}
 
 interface BucketSettings extends Pick<BucketOptions, 'url' | 'signal' | 'onNotice' | 'pauseMs'> {
   readonly region: string | undefined

@@ -123,7 +123,7 @@ export function sizeText(bytes: number): string {
 }
 
 /** Formats a duration with its two largest units: `1h 2m`, `3d 4h`, `12s`. */
-export function uptimeText(ms: number): string {
+function uptimeText(ms: number): string {
   const seconds = Math.floor(ms / 1_000)
   const parts: readonly (readonly [number, string])[] = [
     [Math.floor(seconds / 86_400), 'd'],

@@ -10,7 +10,7 @@ const STEP = 1e9
  * Returns a floor at least half a step above `revision`, so that etcd can keep writing without reaching it. The floor
  * is a multiple of STEP, so that a rerun normally computes the same value.
  */
-export const floorAbove = (revision: number): number => (Math.round(revision / STEP) + 1) * STEP
+const floorAbove = (revision: number): number => (Math.round(revision / STEP) + 1) * STEP
 
 const OBSTACLES: Readonly<Record<string, string>> = {
   PERMISSION_DENIED: 'that requires the admin permission',

@@ -9,7 +9,7 @@ import { WaitLine } from './wait-line.ts'
 const POLL_MS = 250
 const STALLED_MS = 60_000
 
-export class WaitProgress {
+class WaitProgress {
   /** When a measure last improved. */
   atMs = performance.now()
   readonly #best = new Map<string, number>()

@@ -2,19 +2,11 @@
 // turn into an unconditional write.
 import { isLeaseId, isMemberName, MEMBER_NAME_FORM } from '../../lib/identifiers.ts'
 import { isObjectOrArray, isRecord, typeNameOf } from '../../lib/objects.ts'
-import type { SecretKind } from '../../lib/secrets.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { reportMisuse } from '../errors/misuse.ts'
 import { isStringArray } from '../entries/json.ts'
-import type {
-  ClientOptions,
-  Lifetime,
-  NotedOptions,
-  ReadOptions,
-  TlsClientOptions,
-  WriteConditions,
-} from './options.ts'
+import type { Lifetime, NotedOptions, ReadOptions, WriteConditions } from './options.ts'
 import { isSchema } from './schema.ts'
 
 const CALL = ['timeoutMs', 'signal'] as const
@@ -37,16 +29,6 @@ const CLIENT = [
   'token',
   'tokenFile',
 ] as const
-
-/** The options of a client that can carry a secret. */
-export const SECRET_OPTIONS = {
-  endpoints: 'url',
-  token: 'value',
-  tokenFile: 'file',
-  'tls.ca': 'file',
-  'tls.cert': 'file',
-  'tls.key': 'file',
-} as const satisfies Partial<Record<keyof ClientOptions | `tls.${keyof TlsClientOptions}`, SecretKind>>
 
 export const ALLOWED = {
   client: new Set<string>(['endpoints', ...CLIENT]),

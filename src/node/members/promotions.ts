@@ -5,7 +5,7 @@ import type { NodeId } from '../../raft/index.ts'
 import type { ManagedConfiguration, VoterChange } from './changes.ts'
 
 /** Only an operator can add voters beyond this number. */
-export const AUTOMATIC_VOTERS_MAX = 5
+const AUTOMATIC_VOTERS_MAX = 5
 
 /**
  * Returns the automatic voter change that is due, if any. `isReady` says whether a learner is reliably responsive and

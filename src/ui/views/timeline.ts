@@ -54,7 +54,7 @@ export function useHistory({ name, isKey }: HistoryScope, version: number): Hist
 }
 
 /** Shows the time, author and note of a change. */
-export function AttributionLine({ origin: { atMs, by, note } }: { origin: Attribution }) {
+function AttributionLine({ origin: { atMs, by, note } }: { origin: Attribution }) {
   const when = atMs === undefined ? 'time unknown' : dateOf(atMs, nodeNow())
   return html`<span class="origin">
     <span title=${atMs === undefined ? undefined : new Date(atMs).toLocaleString()}>${when}</span>

@@ -4,7 +4,7 @@ import type { Responder } from './responder.ts'
 import { problem, type Problem } from './problems.ts'
 import type { FlatHeaders, HttpReply } from '../exchange.ts'
 
-export function rejectionProblem(reason: RejectionReason, details?: Readonly<Record<string, number>>): Problem {
+function rejectionProblem(reason: RejectionReason, details?: Readonly<Record<string, number>>): Problem {
   const { code, detail, limit } = REJECTIONS[reason]
   if (limit !== undefined) return problem(code, detail, { details: { limit } })
   // A lost fence shares its code with a failed condition.

@@ -21,7 +21,7 @@ import { readRevisionId, writeRevisionId } from '../format/meta-codec.ts'
 import { isSameChange } from '../format/known-key.ts'
 import { beginValue, openValue, sealValue } from '../format/stored-value.ts'
 
-export const BATCH_MARKERS_KEPT = 4_096
+const BATCH_MARKERS_KEPT = 4_096
 const ROWS_PER_CALL = 2_048
 const RECORDS_PER_CALL = 64
 /**
