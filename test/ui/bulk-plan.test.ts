@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import {
   BULK_KEYS_MAX,
+  defaultNote,
   destinationError,
   destinationOf,
   findNested,
@@ -9,7 +10,7 @@ import {
   parentKeysOf,
   transactionOf,
 } from '../../src/ui/model/bulk-plan.ts'
-import { keyOfDocument, toBase64url } from '../../src/ui/model/key-names.ts'
+import { keyOfDocument, keyOfText, toBase64url } from '../../src/ui/model/key-names.ts'
 import { openApp } from '../server/http/harness.ts'
 
 const FOLDER = { name: 'old/', isKey: false }
@@ -91,4 +92,16 @@ it('finds a parent and its child only if one of them is written', () => {
   expect(findNested(['a', 'a-b', 'a/b/c'], [])).toEqual(['a', 'a/b/c'])
   expect(findNested(['a/b'], ['a'])).toEqual(['a', 'a/b'])
   expect(findNested(['a', 'ab'], ['c', 'c/d'])).toBeUndefined()
+})
+
+it.each([
+  ['old/', 'Renamed from old/'],
+  ['a\n\xff/', String.raw`Renamed from a\x0a\xff/`],
+  [keyOfText(`a${'😀'.repeat(200)}`), `Renamed from a${'😀'.repeat(92)}…`],
+])('the default note of a rename names the source, and a node accepts it (%#)', async (name, expected) => {
+  const note = defaultNote({ action: 'Rename', source: { name, isKey: false } })
+  expect(note).toBe(expected)
+  const { app } = await openApp()
+  const url = `/v1/kv/new?note=${encodeURIComponent(note)}`
+  expect((await app.server.inject({ method: 'PUT', url, payload: 'v' })).statusCode).toBeLessThan(300)
 })

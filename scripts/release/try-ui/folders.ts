@@ -49,6 +49,9 @@ export const FOLDERS: Steps = {
       moved.map((entry) => [Buffer.from(entry!.value), entry!.contentType, entry!.revision]),
       NAMES.map((name) => [bytes(name), 'text/x-name', moved[0]!.revision]),
     )
+    const notes = []
+    for await (const { note } of client.history(moved[0]!.key)) notes.push(note)
+    assert.deepEqual(notes, [String.raw`Renamed from old\xfe/`])
   },
 
   async 'rejects overlapping and taken names, and keys that changed after they were shown'(session) {

@@ -1,4 +1,5 @@
 // The rules for renaming, copying and deleting a folder or a key, and the single transaction that does it.
+import { NOTE_LENGTH_MAX } from './history.ts'
 import type { KeyScope } from './grants.ts'
 import { labelOf, toBase64url, type UiKey } from './key-names.ts'
 
@@ -85,4 +86,12 @@ export function findNested(written: readonly UiKey[], others: readonly UiKey[]):
     }
   }
   return undefined
+}
+
+/** The history stays with the old names, so the note of a rename says where to find it. */
+export function defaultNote({ action, source }: Pick<BulkPlan, 'action' | 'source'>): string {
+  if (action !== 'Rename') return ''
+  const note = `Renamed from ${labelOf(source.name)}`
+  // The input counts UTF-16 units, so the cut may split a surrogate pair.
+  return note.length <= NOTE_LENGTH_MAX ? note : `${note.slice(0, NOTE_LENGTH_MAX - 1).replace(/\p{Cs}$/u, '')}…`
 }

@@ -1,6 +1,9 @@
 // Converts history records for display, and groups them into timeline steps.
 import { keyOfDocument, type UiKey } from './key-names.ts'
 
+/** The API's `ANNOTATION_LIMITS.note`. */
+export const NOTE_LENGTH_MAX = 200
+
 /** The time, author and note of a change. */
 export interface Attribution {
   /**

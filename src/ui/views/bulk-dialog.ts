@@ -9,6 +9,7 @@ import { notify } from '../components/notifications.ts'
 import { navigate } from '../components/router.ts'
 import {
   BULK_KEYS_MAX,
+  defaultNote,
   destinationError,
   destinationOf,
   findNested,
@@ -116,7 +117,7 @@ function BulkDialog(props: DialogProps) {
   const { action, source, onClose } = props
   const { plan, failure, setFailure, waiting, warned, submit } = useBulkAction(props)
   const [typed, setTyped] = useState(source.name)
-  const [note, setNote] = useState('')
+  const [note, setNote] = useState(defaultNote(props))
   const destination = destinationOf(typed, source)
   const isTooLarge = plan !== undefined && !fitsOneTransaction(plan, destination)
   const isPossible = plan !== undefined && plan.keys.length > 0 && !isTooLarge

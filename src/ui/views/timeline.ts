@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
 import { html } from '../components/html.ts'
-import { dateOf, type Attribution, type TimelineChange } from '../model/history.ts'
+import { dateOf, NOTE_LENGTH_MAX, type Attribution, type TimelineChange } from '../model/history.ts'
 import { useHealth } from '../api-client/health.ts'
 import { readChanges, type HistoryScope } from '../api-client/history.ts'
 import { recordsMetadata } from '../api-client/change-metadata.ts'
@@ -98,7 +98,7 @@ export function NoteInput({ note, onNote }: NoteProps) {
   return html`<input
     class="note-input"
     type="text"
-    maxlength="200"
+    maxlength=${NOTE_LENGTH_MAX}
     aria-label="Note"
     placeholder="Note (optional)"
     autocomplete="off"
