@@ -105,7 +105,8 @@ test('the service works over HTTPS, with only the grants in its README', async (
   const options = { endpoints: `https://127.0.0.1:${port}`, tls: { ca: authority.cert } }
   await using anonymous = new Client(options)
   await using admin = new Client({ ...options, token: (await anonymous.auth.init()).token })
-  const roles = { greeter: { grants: [{ prefix: 'greeter/', allow: ['read', 'write', 'lock'] }] } }
+  const grants = ['greeter/', 'cron/greeter/'].map((prefix) => ({ prefix, allow: ['read', 'write', 'lock'] }))
+  const roles = { greeter: { grants } }
   await admin.auth.change({ mode: 'enforce', roles, accounts: { greeter: { roles: ['greeter'] } } })
   const instance = await startInstance('a', {
     QUORATE_ENDPOINTS: options.endpoints,
@@ -113,6 +114,7 @@ test('the service works over HTTPS, with only the grants in its README', async (
     QUORATE_CA_FILE: await secretFile('ca', authority.cert),
   })
   await instance.poll('/report').toMatchObject({ by: 'a' })
+  await expect.poll(() => admin.getJson('greeter/summary')).toMatchObject({ by: 'a' })
   await instance.poll('/instances').toMatchObject({ urls: [instance.url] })
   await instance.poll('/health').toEqual({ status: 'ok' })
   expect(await instance.stop('SIGTERM')).toBe(0)

@@ -21,7 +21,7 @@ const client = new Client({ endpoints, tokenFile, tls: { ca }, name, timeoutMs: 
 try {
   const service = await startService(client, { name, host, port: Number(port), logger: true })
   await stopRequested
-  await service.stop()
+  if (!(await service.stop())) process.exitCode = 1
 } finally {
   await client.close()
 }

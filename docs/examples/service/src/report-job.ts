@@ -1,13 +1,13 @@
 // A periodic job that runs on one instance at a time: the leader of an election.
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Candidacy, Client, Leadership } from 'quorate-client'
+import type { Client, Leadership } from 'quorate-client'
 import { INSTANCES } from './registry.ts'
 
 export const REPORT = 'greeter/report'
 const INTERVAL_MS = 10_000
 
 /** A new leader runs the job immediately, so an extra run must be harmless. */
-export function startReportJob(client: Client, name: string, onProblem: (problem: Error) => void): Candidacy {
+export function startReportJob(client: Client, name: string, onProblem: (problem: Error) => void): void {
   async function writeReports(leadership: Leadership) {
     const { signal } = leadership
     while (!signal.aborted) {
@@ -20,6 +20,6 @@ export function startReportJob(client: Client, name: string, onProblem: (problem
   }
 
   // If the function throws, the client reports the error, resigns and campaigns again.
-  // At shutdown, it hands over only when the function has returned, or after `graceMs`.
-  return client.election('greeter/report-job').lead(name, writeReports, { ttlMs: 15_000, graceMs: 5_000, onProblem })
+  // `client.shutdown` aborts the signal, and hands over when the function has returned.
+  client.election('greeter/report-job').lead(name, writeReports, { ttlMs: 15_000, onProblem })
 }

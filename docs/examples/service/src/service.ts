@@ -1,6 +1,7 @@
-// Starts and stops the parts of an instance in order. The caller owns the client, so tests can pass their own.
+// Starts and stops the parts of an instance in order. The caller creates the client, so tests can pass their own.
 import { fastify } from 'fastify'
 import type { Client } from 'quorate-client'
+import { startDailyJob } from './daily-job.ts'
 import { register, watchInstances } from './registry.ts'
 import { startReportJob } from './report-job.ts'
 import { addRoutes } from './routes.ts'
@@ -32,14 +33,18 @@ export async function startService(client: Client, { name, host, port, logger }:
   // Register only when the instance can serve requests.
   const url = await app.listen({ host, port })
   const registration = register(client, name, url, onProblem)
-  const job = startReportJob(client, name, onProblem)
+  startReportJob(client, name, onProblem)
+  const dailyTimer = startDailyJob(client, name, onProblem)
 
-  async function stop() {
+  /** Closes the client. Resolves with false if a job or a write had to be cut off. */
+  async function stop(): Promise<boolean> {
     isStopping = true
-    // Leave the registry and hand over the job first. Then finish the requests in progress.
-    await Promise.all([registration.close(), job.close()])
+    clearInterval(dailyTimer)
+    // Leave the registry first, so that traffic goes elsewhere. The requests in progress still need the client.
+    await registration.close()
     await app.close()
-    await Promise.all([settings.close(), instances.close()])
+    await instances.close()
+    return client.shutdown()
   }
 
   return { app, url, stop }

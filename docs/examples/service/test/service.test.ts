@@ -16,6 +16,19 @@ await test('a valid setting applies without a restart, and an invalid one is ign
   assert.equal((await a.get('/greet/Ada')).message, 'HELLO, ADA!')
 })
 
+await test('the daily job runs on one instance, and again on the next day', async (t) => {
+  t.mock.timers.enable({ apis: ['Date'], now: Date.parse('2027-03-01') })
+  const { cluster, start } = await setUp(t)
+  const summary = () => cluster.client().getJson('greeter/summary')
+  await start('a')
+  await start('b')
+  assert.deepEqual(await summary(), { day: '2027-03-01', by: 'a' })
+
+  t.mock.timers.setTime(Date.parse('2027-03-02'))
+  await start('c')
+  assert.deepEqual(await summary(), { day: '2027-03-02', by: 'c' })
+})
+
 await test('an instance that stops leaves the registry and hands over the job immediately', async (t) => {
   const { cluster, start } = await setUp(t)
   const a = await start('a')
@@ -23,7 +36,7 @@ await test('an instance that stops leaves the registry and hands over the job im
   assert.deepEqual((await b.get('/instances')).urls, [a.url, b.url])
   assert.equal((await b.get('/report')).by, 'a')
 
-  await a.stop()
+  assert.equal(await a.stop(), true)
   await cluster.settled()
   assert.deepEqual((await b.get('/instances')).urls, [b.url])
   assert.equal((await b.get('/report')).by, 'b')

@@ -1,12 +1,13 @@
 // Gives a test its own in-memory cluster, and stops the cluster and the instances when the test ends.
 import type { TestContext } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { testCluster } from 'quorate/testing'
 import { startService } from '../src/service.ts'
 
 export async function setUp(t: TestContext) {
   // The time of the cluster and its clients passes only when the test advances it.
   const cluster = await testCluster({ seed: t.name, realTime: false })
-  const stops: (() => Promise<void>)[] = []
+  const stops: (() => Promise<boolean>)[] = []
   t.after(async () => {
     await finish(Promise.all(stops.map((stop) => stop())))
     await cluster.close()
@@ -14,8 +15,10 @@ export async function setUp(t: TestContext) {
 
   /** Lets timeouts and retries run, and returns the result of the operation. */
   async function finish<T>(operation: Promise<T>): Promise<T> {
-    const [result] = await Promise.all([operation, cluster.advance('5s')])
-    return result
+    const hasEnded = Promise.allSettled([operation]).then(() => true)
+    do await cluster.advance('1s')
+    while (!(await Promise.race([hasEnded, setImmediate(false)])))
+    return operation
   }
 
   async function start(name: string) {
