@@ -97,9 +97,9 @@ export function appOf(
     allowedOrigins: advertise?.startsWith('https:') === true ? [...allowedOrigins, advertise] : allowedOrigins,
     isEmbeddable: allowedOrigins.length > 0,
     findUiFile: uiAssets(),
-    connectionsMax: () => {
+    connectionsMax: (countPlain) => {
       const byFiles = fileShares(openFilesLimit()).clients * (node.catalog().version > 0 ? 1 - RELAY_SHARE : 1)
-      const byMemory = certificates === undefined ? Infinity : tlsConnectionsMax(memory.limit.totalBytes)
+      const byMemory = certificates === undefined ? Infinity : tlsConnectionsMax(memory.limit.totalBytes, countPlain())
       return Math.floor(Math.min(byFiles, byMemory))
     },
     tls: certificates && {

@@ -52,7 +52,7 @@ export interface HttpAppOptions extends HttpServices {
   /** Whether pages from other origins may embed values, such as images. */
   readonly isEmbeddable?: boolean
   /** Returns the maximum number of client connections. It is polled because the limit can change at run time. */
-  readonly connectionsMax?: () => number
+  readonly connectionsMax?: (countPlain: () => number) => number
   /** Called when an assertion fails during a request. By default the error is rethrown as an uncaught exception. */
   readonly onAssertionFailure?: (error: AssertionError) => void
   /** Generates a lease id when the client does not supply one. Defaults to random ids. */

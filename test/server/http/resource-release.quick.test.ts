@@ -30,3 +30,21 @@ it('a TLS connection occupies one slot, like a plain connection', async () => {
   // Otherwise the server would warn about too many connections.
   expect(logged).toEqual([])
 })
+
+it('the connection limit learns how many connections are known to be plain', async () => {
+  const authority = new CertificateAuthority('Servers')
+  const credentials = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const tls = { mode: 'accept', needsClientCertificate: false, credentials } as const
+  let countPlain
+  const { port, connect } = await listenApp({ tls, connectionsMax: (count) => ((countPlain = count), 10) })
+  await connect()
+  for (const connection of [
+    await connect(),
+    await connect(),
+    (await openTls(port, { ca: authority.cert })).connection,
+  ]) {
+    connection.send('GET /version HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n')
+    await connection.answer()
+  }
+  expect(countPlain()).toBe(2)
+})

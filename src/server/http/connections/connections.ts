@@ -32,8 +32,8 @@ export interface ClientConnectionsOptions {
   readonly log: FastifyBaseLogger
   readonly burst: AcceptBurst
   readonly watches: WatchConnections
-  /** Returns the connection limit. It is polled because the operating system's limit can change. */
-  readonly allowed: () => number
+  /** Returns the connection limit, which changes with the system's limit and the number of connections without TLS. */
+  readonly allowed: (countPlain: () => number) => number
   /** Sends OVERLOADED to a new connection and closes it. */
   readonly reject: (socket: Socket) => void
   /** Ends this many streams, such as watches. Called if closing idle connections is not enough. */
@@ -332,7 +332,18 @@ export class ClientConnections {
   }
 
   #readLimit(): number {
-    return Math.min(HTTP_LIMITS.connectionsMax, this.#options.allowed())
+    return Math.min(
+      HTTP_LIMITS.connectionsMax,
+      this.#options.allowed(() => this.#countPlain()),
+    )
+  }
+
+  /** A pending connection may still turn out to use TLS. */
+  #countPlain(): number {
+    let plain = 0
+    for (const [socket, states] of this.#states)
+      if (!(states instanceof PendingConnection || 'encrypted' in socket)) plain++
+    return plain
   }
 
   #checkLimit(): void {
