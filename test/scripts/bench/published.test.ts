@@ -14,13 +14,13 @@ test('a ratio in the README is the one on the page', () => {
   const table = {
     title: '',
     head: ['', 'Quorate', 'etcd, npm client', 'Ratio'],
-    rows: [['Locks', '1,200 (9 to 1,300)', '800', '1.5']],
+    rows: [['Put, 64 clients', '1,200 (9 to 1,300)', '800', '1.5']],
   }
   const results = [
     { part: 'workloads', tookSeconds: 1, result: { title: '', tables: [table], notes: [], raw: undefined } },
   ]
   expect(publishedFiles({ ...readResults(), results })['README.md']).toContain(
-    '| Locks | 1,200 | 800 | 1.5 | not measured |  |',
+    '| Put, 64 clients | 1,200 | 800 | 1.5 | not measured |  |',
   )
 })
 
