@@ -126,7 +126,10 @@ async function countSteps(job, role, kind) {
   return steps
 }
 
-const ROWS = readFileSync('docs/reference/latency.md', 'utf8').match(/^\|.* \d+ \|$/gm) ?? []
+/** The manual lists the jobs with equal counts in one row. */
+const ROWS = [...readFileSync('docs/reference/latency.md', 'utf8').matchAll(/^\| (.*?) (\|.* \d+ \|)$/gm)].flatMap(
+  ([, jobs, counts]) => jobs.split('; ').map((job) => `| ${job} ${counts}`),
+)
 
 test.each(Object.keys(JOBS))('the manual has the counts of %s', async (job) => {
   const cells = []
