@@ -50,10 +50,13 @@ async function copyNewLogs(from: string, to: string): Promise<void> {
 
 /**
  * Leaves exactly the SSTables of one version in `to`. A further round links only the output of the compactions since
- * the previous one. Each compaction moves data to a deeper level, so their number is finite without writes.
+ * the previous one. Each compaction moves data to a deeper level, so their number is finite without writes. A manual
+ * compaction also starts a new log, so callers treat it as a write.
  */
 async function linkVersion(from: string, to: string, read: typeof readVersion): Promise<ManifestVersion> {
   const linked = new Set(await filesIn(to, '.ldb'))
+  // A closed database is copied as it is: `readIntactVersion` has already judged its missing log.
+  const needsLog = read !== readIntactVersion
   let version: ManifestVersion
   let deleted: string[] = []
   do {
@@ -65,8 +68,7 @@ async function linkVersion(from: string, to: string, read: typeof readVersion): 
     deleted = await linkTables(from, to, version, linked)
     // A flush may have started an empty log. Without its log, a version would open and silently lack writes.
     await copyNewLogs(from, to)
-    if (read !== readIntactVersion && !(await filesIn(to, '.log')).includes(logOf(version)))
-      deleted.push(logOf(version))
+    if (needsLog && !(await filesIn(to, '.log')).includes(logOf(version))) deleted.push(logOf(version))
   } while (deleted.length > 0)
   for (const name of linked) if (!version.tables.has(name)) await fs.rm(`${to}/${name}`)
   return version
