@@ -104,3 +104,5 @@ export class QuorateError extends Error {
     this.details = options.details ?? {}
   }
 }
+
+export const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(ERRORS, code)

@@ -14,7 +14,7 @@ import { checkClientCommand } from '../command-validation.ts'
 import { decodeCommand, encodeCommand } from './command-codec.ts'
 import type { ClientCommand, Command } from '../commands.ts'
 import type { CommandResult, TxnOperationResult } from '../command-results.ts'
-import { ERRORS, type ErrorCode, type Outcome } from '../errors.ts'
+import { isErrorCode, type ErrorCode, type Outcome } from '../errors.ts'
 import * as e from './primitives.ts'
 import { decodeFlags } from './layout.ts'
 import { WIRE_LIMITS } from '../limits.ts'
@@ -193,5 +193,3 @@ function decodeItemResponse(reader: ByteReader): BatchItemResponse {
 }
 
 const OMITTED: BatchItemResponse = { kind: 'left-out' }
-
-const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(ERRORS, code)

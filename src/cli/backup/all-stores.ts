@@ -7,23 +7,18 @@ import { messageOf } from '../../lib/errors.ts'
 import { secretFileError } from '../../secret-files.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { storeNames } from '../shared/omitted-stores.ts'
-import { CommandFailure, EXIT } from '../shared/output.ts'
+import { CommandFailure, EXIT, usageError } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { backup, type BackupOptions } from './backup.ts'
 
 /** A store that fails does not keep the others from being saved. The exit code is that of the first failure. */
 export const backupAllStores = (io: DataIo, target: string, options: BackupOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
-    if (target === '-')
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--all-stores needs a directory or bucket')
+    if (target === '-') throw usageError('--all-stores needs a directory or bucket')
     const tokenFileOf = await findTokens(options)
     const stores = await storeNames(context)
     if (stores[0] !== MAIN_STORE)
-      throw new CommandFailure(
-        'BAD_PARAMETER',
-        EXIT.usage,
-        `--all-stores needs the endpoints of main, not those of ${stores[0]}`,
-      )
+      throw usageError(`--all-stores needs the endpoints of main, not those of ${stores[0]}`)
     const exitCodes = new Map<string, number>()
     for (const store of stores) {
       if (context.signal.aborted) break

@@ -17,7 +17,7 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { isStdout, rejectStream, replaceFile } from '../shared/files.ts'
 import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
-import { CommandFailure, EXIT, printable, reportError, writeJson, writeOrFail } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, reportError, writeJson, writeOrFail, usageError } from '../shared/output.ts'
 import { withProgress, ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 
@@ -104,14 +104,12 @@ export async function listBackups(io: DataIo, source: string, options: ArchiveCo
 export async function verify(io: DataIo, file: string, options: VerifyOptions): Promise<void> {
   try {
     if (options.quick !== true) await rejectStream(file)
-    else if (file === '-')
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'to read a pipe, pass /dev/stdin instead of -')
+    else if (file === '-') throw usageError('to read a pipe, pass /dev/stdin instead of -')
     if (await isArchive(file)) {
       if (!(await verifyArchive(io, await openArchiveAt(file, options), options))) io.exitWith(EXIT.notApplied)
       return
     }
-    if (options.allStores === true)
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--all-stores needs a directory or bucket')
+    if (options.allStores === true) throw usageError('--all-stores needs a directory or bucket')
     const keyList = await readKeyFiles(options.keyFile)
     const preamble = await verifyChecksums(io, file, keyList)
     const { store = MAIN_STORE } = preamble

@@ -10,7 +10,7 @@ import { machineOfDirectory } from '../../restore/store-sources.ts'
 import { markRestored, nodeDirectory, readStoreDirectories, storeDirectory } from '../../stores/store-directory.ts'
 import { write } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, printable } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, usageError } from '../shared/output.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { listOfMain, waitForStores } from '../stores/store-health.ts'
 import { awaited, named, placementText, sameStore } from '../stores/stores.ts'
@@ -50,7 +50,7 @@ export async function restoreStore<T extends RestoreResult>(
     )
   if (!MEMBER_NAME.test(storeMemberName(store, name))) {
     const message = `the names ${store} and ${name} together exceed 63 characters; restore on another machine`
-    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+    throw usageError(message)
   }
   const local = (await readStoreDirectories(dataDir)).filter((one) => one.name === store)
   const pending = local.find(({ record }) => 'restored' in record && record.restored.rejection === undefined)
@@ -80,7 +80,7 @@ export async function checkRestorable(context: CommandContext, { store, name }: 
   const [first] = named(stores, store, `there is no store ${store} to replace; create it with quorate store create`)
   if (first!.name !== store) {
     const message = `${store} is a set of shards; restore them one at a time, as in --store ${first!.name}`
-    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+    throw usageError(message)
   }
   if (machines.some((machine) => machine.name === name)) return first!.id
   const message = `the cluster at --endpoints has no machine ${name}; check --name and --endpoints`

@@ -2,7 +2,7 @@
 import type { ClusterStatus, MemberStatus } from '../../client/index.ts'
 import { isLoopback, parseAddress, type Address } from '../../server/config/addresses.ts'
 import { shellQuote } from '../../platform/shell.ts'
-import { CommandFailure, EXIT } from '../shared/output.ts'
+import { usageError } from '../shared/output.ts'
 import { parseUrl } from '../../lib/url.ts'
 
 /** Placeholder for the address of the new machine if --host is not given. */
@@ -28,9 +28,7 @@ export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMem
   const others = cluster.members.filter(({ id }) => id !== lost?.id)
   const isLocal = others.every((member) => isLoopback(peerOf(member).host))
   if (isLocal && host !== undefined && !isLoopback(host))
-    throw new CommandFailure(
-      'BAD_PARAMETER',
-      EXIT.usage,
+    throw usageError(
       `${host} cannot reach the members, because they use loopback addresses; omit --host to add a member on this machine`,
     )
   const listen = isLocal ? localAddresses(others, lost) : addressesOn(host ?? UNKNOWN_HOST, others)

@@ -6,7 +6,7 @@ import { keyToBytes } from '../../lib/bytes.ts'
 import { withoutUndefined } from '../../lib/objects.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { flagOf, type DelCommandOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
+import { EXIT, writeJson, usageError } from '../shared/output.ts'
 import { boundsOf, isMain, openClient, type CommandContext } from '../shared/run-command.ts'
 import { shellQuote } from '../../platform/shell.ts'
 
@@ -17,8 +17,7 @@ const PAGE_KEYS = 1_000
 export async function delRange(context: CommandContext, options: DelCommandOptions): Promise<number> {
   const { client, io, signal } = context
   for (const name of ['ifRevision', 'ifExists', 'prev'] as const) {
-    if (options[name] !== undefined)
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, `${flagOf(name)} requires a single KEY, not a range`)
+    if (options[name] !== undefined) throw usageError(`${flagOf(name)} requires a single KEY, not a range`)
   }
   if (options.batches === true) return deleteInBatches(context, options)
   let result: DeleteRangeResult

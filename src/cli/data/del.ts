@@ -3,7 +3,7 @@ import { withoutUndefined } from '../../lib/objects.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { keysOf, prefixHint, type DelCommandOptions } from '../shared/data-options.ts'
 import { delRange } from './del-range.ts'
-import { CommandFailure, entryJson, EXIT, printable, writeJson, writeValue } from '../shared/output.ts'
+import { entryJson, EXIT, printable, writeJson, writeValue, usageError } from '../shared/output.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'
 
 export const del = (io: DataIo, key: string | undefined, options: DelCommandOptions): Promise<void> =>
@@ -11,12 +11,7 @@ export const del = (io: DataIo, key: string | undefined, options: DelCommandOpti
     const { client, signal } = context
     const { ifRevision, ifExists, prev, fence, note } = options
     const keys = keysOf(key, options)
-    if (keys === undefined)
-      throw new CommandFailure(
-        'BAD_PARAMETER',
-        EXIT.usage,
-        'specify either a KEY or a range (--prefix, --from or --to)',
-      )
+    if (keys === undefined) throw usageError('specify either a KEY or a range (--prefix, --from or --to)')
     if (keys === 'range') return delRange(context, options)
     const name = argumentBytes(key!, options.key64, 'KEY')
     const result = await client.delete(name, withoutUndefined({ signal, ifRevision, ifExists, prev, fence, note }))

@@ -13,6 +13,7 @@ import {
   displayBytes,
   writeJson,
   writeValue,
+  usageError,
 } from '../shared/output.ts'
 import { argumentBytes, boundsOf, runCommand, type CommandContext } from '../shared/run-command.ts'
 
@@ -26,12 +27,7 @@ const PAGE_SIZE = 1_000
 export const get = (io: DataIo, key: string | undefined, options: GetCommandOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
     const keys = keysOf(key, options)
-    if (keys === undefined)
-      throw new CommandFailure(
-        'BAD_PARAMETER',
-        EXIT.usage,
-        'specify either a KEY or a range (--prefix, --from or --to)',
-      )
+    if (keys === undefined) throw usageError('specify either a KEY or a range (--prefix, --from or --to)')
     if (keys === 'range') return getRange(context, options)
     return getOne(context, key!, options)
   })
@@ -39,12 +35,7 @@ export const get = (io: DataIo, key: string | undefined, options: GetCommandOpti
 async function getOne(context: CommandContext, key: string, options: GetCommandOptions): Promise<number> {
   const { client, io, signal } = context
   for (const name of ['limit', 'keysOnly', 'count', 'reverse'] as const) {
-    if (options[name] !== undefined)
-      throw new CommandFailure(
-        'BAD_PARAMETER',
-        EXIT.usage,
-        `${flagOf(name)} requires a range (--prefix, --from or --to)`,
-      )
+    if (options[name] !== undefined) throw usageError(`${flagOf(name)} requires a range (--prefix, --from or --to)`)
   }
   const name = argumentBytes(key, options.key64, 'KEY')
   const revision = await revisionOf(context, name, options)

@@ -9,7 +9,7 @@ import {
 } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
+import { EXIT, printable, writeJson, usageError } from '../shared/output.ts'
 import { argumentBytes, isMain, withMain, runCommand, type CommandContext } from '../shared/run-command.ts'
 import { WaitLine } from '../shared/wait-line.ts'
 
@@ -33,8 +33,7 @@ const BACKUPS =
 export const purge = (io: DataIo, key: string | undefined, options: PurgeCommandOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
     const { client, signal } = context
-    if ((key === undefined) !== (options.status === true))
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'specify either a KEY or --status')
+    if ((key === undefined) !== (options.status === true)) throw usageError('specify either a KEY or --status')
     const result =
       key === undefined
         ? undefined

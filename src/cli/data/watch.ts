@@ -2,7 +2,7 @@
 import { ClientError, type WatchEvent } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { WatchCommandOptions } from '../shared/data-options.ts'
-import { CommandFailure, entryJson, EXIT, keyJson, displayBytes } from '../shared/output.ts'
+import { entryJson, EXIT, keyJson, displayBytes, usageError } from '../shared/output.ts'
 import { argumentBytes, boundsOf, runCommand, type CommandContext } from '../shared/run-command.ts'
 
 export const watch = (io: DataIo, key: string | undefined, options: WatchCommandOptions): Promise<void> =>
@@ -15,9 +15,8 @@ async function printChanges(
 ): Promise<number> {
   const { revision, initial, prev, prefix, from, to } = options
   if (key !== undefined && (prefix ?? from ?? to) !== undefined)
-    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'specify either a KEY or a range (--prefix, --from or --to)')
-  if (initial === true && revision !== undefined)
-    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--initial cannot be combined with --revision')
+    throw usageError('specify either a KEY or a range (--prefix, --from or --to)')
+  if (initial === true && revision !== undefined) throw usageError('--initial cannot be combined with --revision')
   const one = key === undefined ? {} : { key: argumentBytes(key, options.key64, 'KEY') }
   const watcher = client.watch({ ...one, ...boundsOf(options), revision, initial, prev, signal, onProblem })
   const line = options.json === true ? jsonLine : prettyLine

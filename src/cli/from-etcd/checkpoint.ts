@@ -2,7 +2,7 @@
 import { isObject, isCount } from '../../lib/objects.ts'
 import type { Entry } from '../../client/index.ts'
 import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
-import { CommandFailure, EXIT, displayBytes } from '../shared/output.ts'
+import { CommandFailure, EXIT, displayBytes, usageError } from '../shared/output.ts'
 import type { EtcdPosition } from './source.ts'
 import { CHECKPOINT_PREFIX, type KeyMapping } from './desired-key.ts'
 
@@ -34,9 +34,7 @@ export function decodeCheckpoint(entry: Entry, mapping: KeyMapping): ImportCheck
 }
 
 export const selfImportError = (): CommandFailure =>
-  new CommandFailure(
-    'BAD_PARAMETER',
-    EXIT.usage,
+  usageError(
     '--from-etcd points to the destination cluster itself. To copy keys within a cluster, use quorate export and quorate import',
   )
 

@@ -1,10 +1,10 @@
 // Builds the etcd connection settings from the command's options, and explains connection errors in terms of its flags.
+import { usageError } from '../shared/output.ts'
 import { decodeSecretText } from '../../lib/file-text.ts'
 import { readSecretFileSync } from '../../secret-files.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { adviceByCode } from '../../client/connection/tls-advice.ts'
 import { ClientTls } from '../../client/connection/tls.ts'
-import { CommandFailure, EXIT } from '../shared/output.ts'
 import type { EtcdOptions } from './etcd-options.ts'
 
 export interface EtcdConnectionConfig {
@@ -70,8 +70,6 @@ function contentOf(path: string, flag: string): string {
     throw usageError(`${flag} cannot be read: ${messageOf(error)}`)
   }
 }
-
-const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 
 const UNKNOWN_CA = 'has a certificate from an unknown CA; pass the CA certificate with --etcd-ca'
 const NO_TLS = 'does not use TLS; use http://'

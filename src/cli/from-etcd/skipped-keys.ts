@@ -1,6 +1,6 @@
 // Tracks and reports the etcd keys that the import has skipped.
-import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
-import { displayBytes } from '../shared/output.ts'
+import { shownKey } from '../import-export/import-writer.ts'
+import type { KeyString } from '../../lib/bytes.ts'
 import type { SkipReason, DesiredKey } from './desired-key.ts'
 
 const TEXTS: Readonly<Record<SkipReason, string>> = {
@@ -9,8 +9,6 @@ const TEXTS: Readonly<Record<SkipReason, string>> = {
   changed: 'changed or deleted in this store by another client (use --replace to overwrite them)',
 }
 const NAMES_SHOWN = 10
-/** Keys in messages are truncated to this many characters. */
-const SHOWN_MAX = 100
 
 const isExpected = (skip: DesiredKey['skip']): boolean => skip === undefined || skip.why === 'lease'
 
@@ -56,9 +54,4 @@ export class SkippedKeys {
     }
     return lines
   }
-}
-
-function shownKey(name: KeyString): string {
-  const shown = displayBytes(keyToBytes(name))
-  return shown.length > SHOWN_MAX ? `${shown.slice(0, SHOWN_MAX)}…` : shown
 }

@@ -1,7 +1,7 @@
 // The key or prefix that `log`, `diff` and `revert` operate on. A name that ends with a slash is a prefix.
 import type { Key } from '../../client/index.ts'
 import type { KeyOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT } from '../shared/output.ts'
+import { usageError } from '../shared/output.ts'
 import { argumentBytes } from '../shared/run-command.ts'
 
 export interface HistoryTargetOptions extends KeyOptions {
@@ -17,11 +17,7 @@ export function historyTarget(name: string | undefined, { prefix, key64 }: Histo
     return isPrefix ? { prefix: key } : { key }
   }
   if (name === undefined && prefix !== undefined) return { prefix: argumentBytes(prefix, key64, '--prefix') }
-  throw new CommandFailure(
-    'BAD_PARAMETER',
-    EXIT.usage,
-    "specify either a KEY, which may be a prefix such as config/, or --prefix ('' means all keys)",
-  )
+  throw usageError("specify either a KEY, which may be a prefix such as config/, or --prefix ('' means all keys)")
 }
 
 const SLASH = 0x2f

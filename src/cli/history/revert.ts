@@ -3,7 +3,7 @@
 import { ClientError, type RevertResult } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { confirm } from '../data/read-stdin.ts'
-import { CommandFailure, EXIT, keyJson, printable, displayBytes, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, keyJson, printable, displayBytes, writeJson, usageError } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './format-diff.ts'
@@ -33,7 +33,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
   const { client, io, signal } = context
   const { except, note, json, yes, dryRun } = options
   if (json === true && yes !== true && dryRun !== true)
-    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--json cannot ask for confirmation; add --yes or --dry-run')
+    throw usageError('--json cannot ask for confirmation; add --yes or --dry-run')
   const keys = historyTarget(name, options)
   const outside = except?.filter((entry) => !canMatch(entry, keys)) ?? []
   const { preview, warning } = await plan(context, keys, options)

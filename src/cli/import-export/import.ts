@@ -12,7 +12,7 @@ import { ImportPruner } from './import-prune.ts'
 import { ImportSource } from './import-source.ts'
 import { effectsOf, ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
 import type { PruneResult } from './prune-result.ts'
-import { CommandFailure, EXIT, exitCodeOfSignal, warn, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, exitCodeOfSignal, warn, writeJson, usageError } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { argumentBytes, openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
@@ -217,7 +217,7 @@ async function reportPartial(io: DataIo, result: PruneResult, state: string, opt
 function prunedPrefixOf({ prune, key64 }: ImportOptions): KeyString | undefined {
   const prefix = prune === undefined ? undefined : boundString(argumentBytes(prune, key64, '--prune'))
   if (prefix === undefined || prefix.endsWith('/')) return prefix
-  throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--prune needs a prefix that ends with /, such as config/')
+  throw usageError('--prune needs a prefix that ends with /, such as config/')
 }
 
 /** Returns the key prefix in the input and its replacement in the store. */
@@ -225,11 +225,7 @@ export function prefixOf(options: ImportOptions): WriteRules['prefix'] {
   const { prefix, fromPrefix = prefix, toPrefix = prefix, key64 } = options
   if (fromPrefix === undefined && toPrefix === undefined) return undefined
   if (fromPrefix === undefined || toPrefix === undefined)
-    throw new CommandFailure(
-      'BAD_PARAMETER',
-      EXIT.usage,
-      "--from-prefix and --to-prefix must be used together; pass '' for an empty prefix",
-    )
+    throw usageError("--from-prefix and --to-prefix must be used together; pass '' for an empty prefix")
   const name = (text: string, flag: string): string => boundString(argumentBytes(text, key64, flag))
   return { from: name(fromPrefix, '--from-prefix'), to: name(toPrefix, '--to-prefix') }
 }

@@ -3,9 +3,9 @@ import * as fs from 'node:fs'
 import { realpath, stat } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { glob, type FileSystemAdapter } from 'tinyglobby'
+import { usageError } from '../shared/output.ts'
 import { fileOf, nameOf } from '../../mapreduce/file-names.ts'
 import type { InputFile } from '../../mapreduce/splits.ts'
-import { CommandFailure, EXIT } from '../shared/output.ts'
 
 /**
  * Returns the files sorted by name, each only once even if several links point to it. Dotfiles are skipped unless they
@@ -31,8 +31,6 @@ export async function findInputs(directory: string, inputs: readonly string[]): 
 const byName = (a: InputFile, b: InputFile): number => (a.path < b.path ? -1 : 1)
 
 const UNQUOTED = '. The name is not valid UTF-8; use a quoted pattern such as "input/*"'
-
-const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 
 interface Found extends InputFile {
   readonly identity: string

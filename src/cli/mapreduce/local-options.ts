@@ -1,9 +1,9 @@
 // The option types of `mapreduce` and `worker`, and their flags for keeping map outputs on the local machine.
 import { InvalidArgumentError, Option, type Command } from 'commander'
+import { usageError } from '../shared/output.ts'
 import { AddressError, isWildcard, parseAddress, parseBaseUrl, type Address } from '../../server/config/addresses.ts'
 import type { LocalOutputOptions } from '../../mapreduce/member.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT } from '../shared/output.ts'
 
 export interface LocalCommandOptions {
   readonly localDir?: string
@@ -45,8 +45,6 @@ export const withLocalOptions = (command: Command): Command =>
         'with --local-dir: the URL that other workers use, if it differs from --listen',
       ).argParser(valid(parseBaseUrl)),
     )
-
-const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 
 export function localOptionsOf({ localDir, listen, advertise }: LocalCommandOptions): LocalOutputOptions | undefined {
   if (localDir === undefined) {

@@ -7,7 +7,7 @@ import { openPool, type JobRecord, type WorkerPool } from '../../mapreduce/pool.
 import { cancelJob, submitJob } from '../../mapreduce/submit.ts'
 import { progressOf } from '../../mapreduce/pool-state.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
-import { CommandFailure, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, exitCodeOfSignal, writeJson, usageError } from '../shared/output.ts'
 import { rejectStream } from '../shared/files.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { openClient, runCommand } from '../shared/run-command.ts'
@@ -59,7 +59,7 @@ export const mapReduce = (
         }
         return await report(io, record, { options, seconds: (performance.now() - startMs) / 1_000, signal })
       } catch (error) {
-        if (error instanceof JobError) throw new CommandFailure('BAD_PARAMETER', EXIT.usage, error.message)
+        if (error instanceof JobError) throw usageError(error.message)
         throw error
       } finally {
         stop.abort()

@@ -4,7 +4,7 @@ import { JobError } from '../../mapreduce/job-error.ts'
 import { joinPool } from '../../mapreduce/member.ts'
 import { openPool } from '../../mapreduce/pool.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
-import { CommandFailure, EXIT, exitCodeOfStop } from '../shared/output.ts'
+import { exitCodeOfStop, usageError } from '../shared/output.ts'
 import { openClient, runCommand } from '../shared/run-command.ts'
 import { STOP_SIGNALS } from '../shared/signals.ts'
 import { localOptionsOf, type WorkerOptions } from './local-options.ts'
@@ -26,7 +26,7 @@ export const worker = (io: DataIo, options: WorkerOptions): Promise<void> =>
         await member.ended
         return exitCodeOfStop(signal)
       } catch (error) {
-        if (error instanceof JobError) throw new CommandFailure('BAD_PARAMETER', EXIT.usage, error.message)
+        if (error instanceof JobError) throw usageError(error.message)
         throw error
       } finally {
         await client.close()

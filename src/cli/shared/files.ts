@@ -5,7 +5,7 @@ import { open, readdir, readlink, realpath, rename, rm, stat, type FileHandle } 
 import { basename, dirname, join, resolve } from 'node:path'
 import { removeOnExit } from '../../platform/temporary-files.ts'
 import { syncParent } from '../../storage/make-directories.ts'
-import { CommandFailure, EXIT } from './output.ts'
+import { CommandFailure, EXIT, usageError } from './output.ts'
 
 /** Opening one of these paths would truncate or replace a file to which the shell appends. */
 export const isStdout = (path: string): boolean => ['-', '/dev/stdout', '/dev/fd/1'].includes(path)
@@ -15,7 +15,7 @@ export async function rejectStream(path: string): Promise<void> {
   const found = await stat(path).catch(() => undefined)
   if (found === undefined ? path !== '-' : !found.isFIFO() && !found.isSocket() && !found.isCharacterDevice()) return
   const message = `${path} must be a regular file, because it is read more than once; save the data to a file first`
-  throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+  throw usageError(message)
 }
 
 interface ReplaceOptions {

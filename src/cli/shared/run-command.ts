@@ -13,7 +13,7 @@ import { invalidToken, unauthenticated } from '../../node/errors.ts'
 import { OutputError, type DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
 import { FailFastTransport } from './fail-fast-transport.ts'
-import { CommandFailure, EXIT, exitCodeOf, reportError, warn, type Hints } from './output.ts'
+import { CommandFailure, EXIT, exitCodeOf, reportError, warn, usageError, type Hints } from './output.ts'
 import { SAME_SIGNAL_MS, type StopSignal } from './signals.ts'
 
 /** The store or shard that --store selects. */
@@ -136,9 +136,7 @@ export async function withMain<T>(options: CommonOptions, work: (main: Client) =
 }
 
 const needsOneShard = ({ store }: CommonOptions, shards: readonly LocatedStore[]): CommandFailure =>
-  new CommandFailure(
-    'BAD_PARAMETER',
-    EXIT.usage,
+  usageError(
     `${store} is sharded, and this command needs one shard: use --store ${shards[0]!.name} to ${shards.at(-1)!.name}`,
   )
 
@@ -216,9 +214,5 @@ export function argumentBytes(text: string, isBase64: boolean | undefined, what:
   if (isBase64 !== true) return text
   const bytes = fromBase64url(text)
   if (bytes !== undefined) return bytes
-  throw new CommandFailure(
-    'BAD_PARAMETER',
-    EXIT.usage,
-    `${what} is not valid base64url; use only letters, digits, - and _, without = padding`,
-  )
+  throw usageError(`${what} is not valid base64url; use only letters, digits, - and _, without = padding`)
 }

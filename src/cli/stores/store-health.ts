@@ -1,6 +1,6 @@
 // Reads the health of the stores, and waits for it, on behalf of commands that cover the whole cluster.
 import { ClientError, type StoreList, type StoreStatus } from '../../client/index.ts'
-import { CommandFailure, EXIT } from '../shared/output.ts'
+import { usageError } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
@@ -9,7 +9,7 @@ export async function listOfMain({ client, signal }: CommandContext): Promise<St
   const list = await client.stores.list({ signal })
   if (list.self.offset === 0) return list
   const message = `--endpoints names the store ${list.self.name}; use those of main`
-  throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+  throw usageError(message)
 }
 
 /** Older releases and embedded nodes have no stores; the client reports them as CONFLICT. */

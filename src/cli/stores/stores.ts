@@ -7,7 +7,7 @@ import { sizeText } from '../cluster/status.ts'
 import { confirm } from '../data/read-stdin.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, printable, writeJson, type Hints } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, writeJson, usageError, type Hints } from '../shared/output.ts'
 import { waitWithProgress } from '../shared/progress-wait.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
@@ -133,11 +133,7 @@ export const drop = (io: DataIo, name: string, options: CommonOptions & { readon
     const { client, signal } = context
     if (options.yes !== true) {
       if (options.json === true || io.stdin.isTTY !== true)
-        throw new CommandFailure(
-          'BAD_PARAMETER',
-          EXIT.usage,
-          'cannot ask for confirmation; add --yes to drop the store',
-        )
+        throw usageError('cannot ask for confirmation; add --yes to drop the store')
       const stores = named((await listOfMain(context)).stores, name)
       await write(io.stderr, placementText(stores, options))
       if (!(await confirm(io, signal, `permanently delete ${name} and all its data?`)))

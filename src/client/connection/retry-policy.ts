@@ -1,6 +1,6 @@
 // Decides whether to retry a failed attempt, based on the failure and the kind of request. A write is retried only if
 // it was definitely not applied, or if a session guarantees that it is applied at most once.
-import { ERRORS, type ErrorCode, type Outcome } from '../../api/errors.ts'
+import type { ErrorCode, Outcome } from '../../api/errors.ts'
 import type { TransportFailure } from './transport.ts'
 
 /**
@@ -101,8 +101,6 @@ export function decide(kind: RequestKind, failure: FailureKind, outcome: Outcome
   if (outcome === 'unknown' && (kind === 'write' || kind === 'admin')) return 'fail'
   return RETRY_TABLE[failure][COLUMN[kind]]
 }
-
-export const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(ERRORS, code)
 
 const DOWN: ReadonlySet<FailureKind> = new Set<FailureKind>([
   'not-sent',

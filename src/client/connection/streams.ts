@@ -1,11 +1,11 @@
 // Reads one streaming response for a long-lived object. It fails if the node stays silent, and is never retried here.
+import { isErrorCode } from '../../api/errors.ts'
 import { RECONNECT_SPREAD_HEADER, REQUIRE_LEADER_HEADER } from '../../api/headers.ts'
 import { LineSplitter } from '../../lib/lines.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { WaitLimit } from './object-attempts.ts'
 import { header, parseJson, problem, ResponseError, unexpected, type AttemptFailure } from './responses.ts'
-import { isErrorCode } from './retry-policy.ts'
 import type { Supervisor } from './supervisor.ts'
 import { TransportError, type TransportStream } from './transport.ts'
 

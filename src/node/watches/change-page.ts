@@ -1,5 +1,6 @@
 // A contiguous part of the history, shared by all watches that need it. A watch finds its changes by binary search in
 // the page's keys, so its cost does not grow with the changes to other keys.
+import { compareIds } from '../../kv/history/skip-list.ts'
 import type { KeyRange } from '../../api/commands.ts'
 import { firstIndex } from '../../lib/first-index.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -12,8 +13,6 @@ const SCANNED_MAX = 32
 /** A selection ends with the revision that exceeds this size, because no reservation covers it. */
 const SELECTION_BYTES = 65_536
 
-export const comparePositions = (a: RevisionId, b: RevisionId): number => a.revision - b.revision || a.sub - b.sub
-
 /** The part of the history from `start` up to `end`, exclusive. Either may lie within a large revision. */
 export interface HistorySpan {
   readonly start: RevisionId
@@ -21,7 +20,7 @@ export interface HistorySpan {
 }
 
 export const spanContains = ({ start, end }: HistorySpan, at: RevisionId): boolean =>
-  comparePositions(start, at) <= 0 && comparePositions(at, end) < 0
+  compareIds(start, at) <= 0 && compareIds(at, end) < 0
 
 /** All changes that match a watch, from its position up to `end`, in order. */
 export interface ChangeSelection {
@@ -75,7 +74,7 @@ export class ChangePage implements HistorySpan {
   /** Returns ascending indexes, which include those of all changes to the range from this position on. */
   #candidates({ from: low, to: high }: KeyRange, from: RevisionId): Iterable<number> {
     const changes = this.#changes
-    const first = firstIndex(changes, ({ record }) => comparePositions(record.at, from) >= 0)
+    const first = firstIndex(changes, ({ record }) => compareIds(record.at, from) >= 0)
     const count = changes.length - first
     if (count <= SCANNED_MAX) return Array.from({ length: count }, (_, nth) => first + nth)
     const sorted = this.#sorted()

@@ -1,11 +1,12 @@
 // Remembers roughly which keys each page of the history changed. A watch that arrives after the pages have been read
 // then skips those that cannot concern it, such as a bulk write under another prefix.
+import { compareIds } from '../../kv/history/skip-list.ts'
 import type { KeyRange } from '../../api/commands.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { firstIndex } from '../../lib/first-index.ts'
 import type { RevisionId } from '../../kv/types.ts'
 import { LIMITS } from '../limits.ts'
-import { type ChangePage, comparePositions, type HistorySpan, spanContains } from './change-page.ts'
+import { type ChangePage, type HistorySpan, spanContains } from './change-page.ts'
 
 /** The keys of a page are summarized as at most this many intervals. */
 const INTERVALS_MAX = 16
@@ -35,8 +36,8 @@ export class HistoryOutline {
     let index = this.#indexAt(start)
     while (index < summaries.length && spanContains(summaries[index]!, start)) start = summaries[index++]!.end
     const next = summaries[index]
-    if (next !== undefined && comparePositions(next.start, end) < 0) end = next.start
-    if (comparePositions(start, end) >= 0) return
+    if (next !== undefined && compareIds(next.start, end) < 0) end = next.start
+    if (compareIds(start, end) >= 0) return
     const intervals = intervalsOf(page.sortedKeys())
     let sizeBytes = SUMMARY_BYTES
     for (const [first, last] of intervals) sizeBytes += INTERVAL_BYTES + first.length + last.length
@@ -58,7 +59,7 @@ export class HistoryOutline {
 
   /** The index of the first summary that ends after this position. */
   #indexAt(at: RevisionId): number {
-    return firstIndex(this.#summaries, ({ end }) => comparePositions(end, at) > 0)
+    return firstIndex(this.#summaries, ({ end }) => compareIds(end, at) > 0)
   }
 }
 

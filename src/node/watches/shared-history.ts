@@ -6,12 +6,13 @@
 //   watches at any revisions cost one pass.
 // - That of a sweep which moves towards the head and never turns back. Without it, a steady arrival of watches at old
 //   revisions would stop all that are further ahead.
+import { compareIds } from '../../kv/history/skip-list.ts'
 import { assert } from '../../lib/assert.ts'
 import type { RevisionId } from '../../kv/types.ts'
 import { LIMITS } from '../limits.ts'
 import type { StateStore } from '../ports.ts'
 import type { CatchUpPacer } from './catch-up-pacer.ts'
-import { ChangePage, comparePositions, spanContains } from './change-page.ts'
+import { ChangePage, spanContains } from './change-page.ts'
 import { HistoryOutline } from './history-outline.ts'
 import { SharedChange } from './watch-events.ts'
 
@@ -101,8 +102,8 @@ export class SharedHistory {
   #firstRequested(from: RevisionId | undefined): RevisionId | undefined {
     let first: RevisionId | undefined
     for (const { at } of this.#requests.values()) {
-      if (from !== undefined && comparePositions(at, from) < 0) continue
-      if (first === undefined || comparePositions(at, first) < 0) first = at
+      if (from !== undefined && compareIds(at, from) < 0) continue
+      if (first === undefined || compareIds(at, first) < 0) first = at
     }
     return first
   }

@@ -1,7 +1,7 @@
 // Helpers for groups of writes: splitting them into entries, building their authorization stamp, and finding the writes
 // that caused a group to be rejected.
 import type { ClientCommand } from '../../api/commands.ts'
-import { ERRORS, QuorateError, type ErrorCode } from '../../api/errors.ts'
+import { QuorateError, isErrorCode } from '../../api/errors.ts'
 import { overloaded } from '../../api/overload.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Growth } from '../../api/operations/types.ts'
@@ -44,8 +44,6 @@ export function errorOfGroup({ code, detail, limit = 'peer-limit' }: ForwardReje
   if (code === 'OVERLOADED') return overloaded(limit, detail)
   return new QuorateError(isErrorCode(code) ? code : 'INTERNAL', detail, { outcome: 'not-applied' })
 }
-
-const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(ERRORS, code)
 
 /** The writes that made the leader reject their whole group. The others can be sent again without them. */
 export function rejectedWrites(

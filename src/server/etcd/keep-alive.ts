@@ -89,7 +89,7 @@ export class KeepAliveStream implements StreamHandler<LeaseRequest> {
 
   async #propose(batch: readonly Renewal[]): Promise<void> {
     const context = this.#writer.context()
-    // As in etcd, the header is taken before the renewal, so a lease reported as missing had expired by that revision.
+    // As in etcd, the header is taken before the renewal, so a renewed lease still existed at that revision.
     const header = context.store.header()
     const outcomes = await Promise.allSettled(
       batch.map(async (renewal) => {
