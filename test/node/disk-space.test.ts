@@ -144,6 +144,9 @@ describe('a cluster in which too many members are low on disk space', () => {
       const refused = await cluster.answer(cluster.put(name, 'more', 'v'))
       expect(refused).toMatchObject({ code: 'NO_SPACE', message: expect.stringContaining(whose) })
       expect(refused).toMatchObject({ message: expect.stringContaining('Deletes are still accepted') })
+      // A new client opens a session before it deletes.
+      const open = { op: 'session-open', session: name.slice(1).repeat(16), ttlMs: 10_000 }
+      expect(await cluster.answer(cluster.write(name, open))).toMatchObject({ kind: 'session' })
       expect(await cluster.answer(cluster.write(name, REMOVE))).toMatchObject({ kind: 'deleted' })
     }
     free(CRITICAL, ...low, last)

@@ -172,7 +172,8 @@ export const COORDINATION_OPERATIONS = {
       { op: 'session-open' },
       { session: f.session, ttlMs: f.ttl(WIRE_LIMITS.sessionTtlMsMax) },
     ),
-    growth: 'adds',
+    // A new client needs a session before it can delete anything. The number of sessions is limited.
+    growth: 'removes',
   },
   'session-keep-alive': {
     ...KEYLESS,

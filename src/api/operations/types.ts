@@ -35,7 +35,7 @@ export interface KeyVisitor {
   range(range: KeyRange, use: KeyAccess, keysMax?: number): void
 }
 
-/** A command's effect on disk usage, not counting the log entry that every command needs temporarily. */
+/** A command's effect on disk usage, not counting its temporary log entry. `removes` includes what deletes need. */
 export type Growth = 'adds' | 'removes' | 'keeps'
 
 export interface Operation<C> {
