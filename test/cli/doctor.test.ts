@@ -83,8 +83,8 @@ it.each([
   ])
 })
 
-it('does not blame deletions if updates have filled the space for retained versions', () => {
-  const n1 = { quorate_retained_room_bytes: 1_024, quorate_deletion_room_bytes: 1_024 }
+it.each([1_024, 1_500_000])('names the space for retained versions if updates have left %i bytes', (room) => {
+  const n1 = { quorate_retained_room_bytes: room, quorate_deletion_room_bytes: room }
   expect(diagnose(nodesWith({ metrics: { n1 } }), NOW_MS)).toMatchObject([
     { what: 'the space for retained versions is full' },
   ])

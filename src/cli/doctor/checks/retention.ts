@@ -3,14 +3,16 @@ import { DELETION_SHARES_VERSION } from '../../../api/cluster-version.ts'
 import { note, type DoctorCheck } from '../check.ts'
 
 /** This is enough for about 50 small keys. */
-const ROOM_BYTES_MIN = 64 * 1_024
+const DELETION_BYTES_MIN = 64 * 1_024
+/** With less, the largest values no longer fit. */
+const VERSION_BYTES_MIN = 2 * 1_048_576
 
 export const retention: DoctorCheck = ({ answering, cluster }) => {
-  const isFull = (metric: string): boolean =>
-    answering.some(({ samples }) => (samples?.one(metric) ?? Infinity) < ROOM_BYTES_MIN)
+  const isFull = (metric: string, bytesMin: number): boolean =>
+    answering.some(({ samples }) => (samples?.one(metric) ?? Infinity) < bytesMin)
   const compact = 'quorate compact frees the space, but discards the history and all retained versions'
   // Deletions use a part of this space, so they then have no room either.
-  if (isFull('quorate_retained_room_bytes'))
+  if (isFull('quorate_retained_room_bytes', VERSION_BYTES_MIN))
     return [
       note(
         'the space for retained versions is full',
@@ -18,7 +20,7 @@ export const retention: DoctorCheck = ({ answering, cluster }) => {
         `${compact}. Keep queues and bulk data in a separate store`,
       ),
     ]
-  if (!isFull('quorate_deletion_room_bytes')) return []
+  if (!isFull('quorate_deletion_room_bytes', DELETION_BYTES_MIN)) return []
   const isRaised = cluster === undefined || cluster.clusterVersion >= DELETION_SHARES_VERSION
   return [
     note(
