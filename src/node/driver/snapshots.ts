@@ -125,9 +125,11 @@ export class SnapshotCoordinator {
       this.#deps.logger.info({ peer, index }, 'the peer has installed the snapshot')
       this.#port.reportSent(peer, 'installed')
     } catch (error) {
-      // The index of a former leader's snapshot is unknown here, so the peer may need the whole log.
-      if (String(error).includes(BUSY)) this.#keepLog(peer, 0)
-      this.#deps.logger.warn({ peer, error: String(error) }, 'failed to send a snapshot; retrying')
+      if (String(error).includes(BUSY)) {
+        // The index of a former leader's snapshot is unknown here, so the peer may need the whole log.
+        this.#keepLog(peer, 0)
+        this.#deps.logger.info({ peer }, 'the peer is still receiving an earlier snapshot')
+      } else this.#deps.logger.warn({ peer, error: String(error) }, 'failed to send a snapshot; retrying')
       this.#port.reportSent(peer, 'failed')
     } finally {
       this.#sending.delete(peer)
