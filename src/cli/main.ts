@@ -76,6 +76,10 @@ export async function main(argv: readonly string[]): Promise<void> {
   const { io, flush } = withJsonStderr(processIo(), isJson)
   const program = buildProgram(io)
   formatUsageErrors(program, isJson)
+  program.hook('preAction', async (_, command) => {
+    if (['restore', 'recover', 'verify'].includes(command.name()))
+      (await import('../server/memory-guard.ts')).guardRestore()
+  })
   // Without a listener, `quorate --help | head -1` could end with a stack trace. Data commands report write errors
   // themselves.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {

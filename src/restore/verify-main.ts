@@ -2,6 +2,7 @@
 import { recordHash, rowHash } from '../kv/digest.ts'
 import type { KvMeta } from '../kv/types.ts'
 import { asError } from '../lib/errors.ts'
+import { guardRestore } from '../server/memory-guard.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../storage/state-db/disk/leveldb-engine.ts'
 import { StateCorruptionError } from '../storage/state-db/format/errors.ts'
@@ -48,6 +49,8 @@ function outcomeOf(error: Error & { readonly code?: unknown }): VerifyOutcome {
   return { kind: 'failed', code: typeof code === 'string' ? code : 'INTERNAL', message }
 }
 
+// The parent process takes the rest of 512 MiB.
+guardRestore(384)
 process.on('disconnect', () => process.exit())
 void run(process.argv[2]!, process.argv[3] as VerifyScope)
   .catch((error: unknown) => outcomeOf(asError(error)))

@@ -14,7 +14,7 @@ import type { MachineRequest } from '../../server/catalog/reports.ts'
 import type { StoreSupervisor } from '../../stores/supervisor.ts'
 import { VERSION } from '../../version.ts'
 import { saveCodeCache } from '../code-cache.ts'
-import { guardProcess } from './memory-guard.ts'
+import { guardProcess } from '../../server/memory-guard.ts'
 import { EXIT_PERMANENT_FAILURE, superviseNode } from './serve-lifecycle.ts'
 
 const EXIT_USAGE = 2

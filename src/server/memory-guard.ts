@@ -4,10 +4,11 @@
 import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import type { Logger } from '../../node/ports.ts'
-import { loadMallocTrim } from '../../platform/malloc-trim.ts'
-import { unguardedMemory, type ProcessMemory } from '../../server/memory-limit.ts'
-import { ownPrivateBytes } from '../../platform/memory.ts'
+import type { Logger } from '../node/ports.ts'
+import { loadMallocTrim } from '../platform/malloc-trim.ts'
+import { SILENT } from '../transport/discovery.ts'
+import { unguardedMemory, type ProcessMemory } from './memory-limit.ts'
+import { ownPrivateBytes } from '../platform/memory.ts'
 
 /** Above this share of the limit, garbage is collected whenever the process has used `GROWTH_SHARE` of the rest. */
 const COLLECT_SHARE = 0.5
@@ -68,6 +69,12 @@ export function guardProcess(configuredBytes: number | undefined, logger: Logger
   }).observe({ type: 'gc' })
   return memory
 }
+
+/**
+ * Guards a process that restores a state. It needs little live memory, so V8 would rarely collect its batches and
+ * buffers. Nothing fails above the limit, but a lower one costs CPU time.
+ */
+export const guardRestore = (limitMiB = 512): void => void guardProcess(limitMiB * 1_048_576, SILENT)
 
 /** Returns a function that tells whether memory is short. Its argument is the size of the requested reservation. */
 export function memoryGuard(system: GuardedProcess): (bytes: number) => boolean {

@@ -1,7 +1,7 @@
 // The guard near a container's memory limit, with a simulated process.
 import { expect, it, vi } from 'vitest'
 import { loadMallocTrim } from '../../src/platform/malloc-trim.ts'
-import { memoryGuard } from '../../src/cli/serve/memory-guard.ts'
+import { memoryGuard } from '../../src/server/memory-guard.ts'
 
 const MiB = 1_048_576
 
