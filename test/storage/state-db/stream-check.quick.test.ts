@@ -1,6 +1,6 @@
 // Tests the streaming check of a snapshot, which sees pointers first and then records.
 import { describe, expect, it } from 'vitest'
-import { ZERO_HASH } from '../../../src/lib/hash.ts'
+import { scramble, ZERO_HASH } from '../../../src/lib/hash.ts'
 import { pointerKey } from '../../../src/storage/state-db/format/keys.ts'
 import { StreamCheck } from '../../../src/storage/state-db/snapshots/stream-check.ts'
 import { recordDigest } from './support.ts'
@@ -53,6 +53,12 @@ describe('the stream check', () => {
       const now = old.map((record, nth) => (nth % 2 === 0 ? record : recordOf(record.key, first + 10_000 + nth)))
       expect(hasMatched(now.map(pointerTo), [...old, ...now.filter((_, nth) => nth % 2 === 1)])).toBe(true)
     }
+  })
+
+  it('does not mistake a replaced record for one of a transaction', () => {
+    // The fingerprints of these two ids have the same lower 32 bits.
+    const current = recordOf('a', (10 ^ scramble(0) ^ scramble(0x9e3779b9 | 0)) >>> 0, { sub: 1 })
+    expect(hasMatched([pointerTo(current)], [replaced, current])).toBe(true)
   })
 
   it('is inconclusive if there are more keys than it can track', () => {

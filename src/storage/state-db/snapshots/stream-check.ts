@@ -1,11 +1,11 @@
 // Cross-checks pointers against records as a snapshot streams in: each pointer must refer to a record with the same key
 // and digest. It compares two sums of hashes, like the state digest does. Replaced records must be excluded, so the ids
-// of referenced records are kept, at four bytes each.
+// of referenced records are kept, at eight bytes each.
 import { Hasher64, HashSum, ZERO_HASH, equalHash, scramble, type Hash64 } from '../../../lib/hash.ts'
 import type { KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
 
 const SLOTS_MIN = 1 << 12
-/** The maximum number of slots. They take 32 MiB and are enough for six million keys. */
+/** The maximum number of slots. They take 64 MiB and are enough for six million keys. */
 const SLOTS_MAX = 1 << 23
 const FILL_MAX = 0.75
 
@@ -48,12 +48,12 @@ const hasherOf = ({ revision, sub }: RevisionId, { hi, lo }: Hash64): Hasher64 =
   new Hasher64().number(revision).number(sub).number(hi).number(lo)
 
 /**
- * A set of 32-bit fingerprints of revision ids, with open addressing. Collisions are rare, and do not occur among 2^32
- * consecutive revisions with the same sub-revision.
+ * A set of 53-bit fingerprints of revision ids, with open addressing. With 32 bits, a store with millions of records
+ * and some transactions would usually have a collision.
  */
 class RevisionIdSet {
   readonly #slotsMax: number
-  #slots = new Int32Array(SLOTS_MIN)
+  #slots = new Float64Array(SLOTS_MIN)
   #count = 0
   /** True once an id has been dropped for lack of space. */
   isFull = false
@@ -86,7 +86,7 @@ class RevisionIdSet {
     const before = this.#slots
     this.isFull = before.length >= this.#slotsMax
     if (this.isFull) return false
-    this.#slots = new Int32Array(2 * before.length)
+    this.#slots = new Float64Array(2 * before.length)
     for (const fingerprint of before) if (fingerprint !== 0) this.#slots[this.#slotOf(fingerprint)] = fingerprint
     return true
   }
@@ -95,5 +95,5 @@ class RevisionIdSet {
 /** Never returns 0, which marks a free slot. */
 function fingerprintOf({ revision, sub }: RevisionId): number {
   const rest = scramble(Math.floor(revision / 2 ** 32) ^ Math.imul(sub, 0x9e3779b9))
-  return scramble((revision | 0) ^ rest) || 1
+  return (rest >>> 11) * 2 ** 32 + (scramble((revision | 0) ^ rest) >>> 0) || 1
 }
