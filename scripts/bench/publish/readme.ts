@@ -27,7 +27,7 @@ export function withResults(readme: string, results: BenchResults): string {
   const blocks = [
     `${software.quorate ?? 'Quorate'} and ${software.etcd ?? 'etcd'} ran with three nodes each, and shared one machine with their clients: ${machine}.`,
     tableOf('Operations per second', ETCD_CLIENTS, workloadHeadlines(results), ({ name }) => name),
-    'Ratios are Quorate divided by etcd. More cores favour etcd. Quorate batches only calls that share a client. All rows but one are warmed up; a quiet cluster stays cold.',
+    'Ratios are Quorate divided by etcd. More cores favour etcd. Quorate batches only calls that share a client. A cold cluster has had no warm-up, like one with little load.',
     tableOf('Lower is better', ['etcd'], clusterHeadlines(results), ({ name, unit }) => `${name}, ${unit}`),
     "Quorate's default election timeout is 300 ms, and etcd's 1,000 ms.",
   ]

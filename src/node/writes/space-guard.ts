@@ -113,7 +113,7 @@ export function spaceRejection(command: ClientCommand, status: SpaceStatus): Quo
   if (growth === 'removes' || (isTransferExpected && !isQuorumLow)) return undefined
   return noSpace(
     lowMembers(),
-    'Deletes are still accepted. To free their space, discard the history with `quorate compact`.',
+    'Deletes are still accepted. To free their space, discard the history with `quorate compact REVISION`.',
   )
 }
 
