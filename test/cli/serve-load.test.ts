@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFailed, onTestFinished } from 'vitest'
 import { quorate, type RunningCli } from './process-harness.ts'
 
 interface Served {
@@ -24,6 +24,7 @@ async function serve(): Promise<Served> {
     '--peer-listen=127.0.0.1:0',
     '--initial-cluster=n1=127.0.0.1:7701',
   ])
+  onTestFailed(() => void process.stderr.write(running.output()))
   onTestFinished(async () => {
     running.child.kill('SIGKILL')
     await running.exitCode
