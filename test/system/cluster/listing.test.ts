@@ -11,8 +11,8 @@ const KEYS = scaled(50_000, 1_000_000)
 const KEYS_A_WRITE = 125
 const WRITERS = 16
 const VALUE = 'v'.repeat(32)
-/** At the default size, the young generation dominates memory growth: about 70 MiB on Node.js 24, and a few on 20. */
-const GROWTH_MAX_MIB = scaled(100, 50)
+/** Garbage alone causes up to about 70 MiB on Node.js 24. A buffered listing of a million keys takes far more. */
+const GROWTH_MAX_MIB = 100
 /** What the manual tells operators to give a node. */
 const MEMORY_MAX_MIB = 512
 const SLOWER_MAX = 3
