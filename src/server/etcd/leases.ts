@@ -58,7 +58,7 @@ const inspect = <T>(context: RpcContext, look: (facts: CoordinationView) => T): 
 export async function timeToLive(context: RpcContext, { ID: id, keys }: Decoded<typeof LeaseTimeToLiveRequest>) {
   const { found, revision } = await inspect(context, (facts) => {
     const lease = facts.lease(id)
-    return lease && { ...lease, keys: keys ? lease.keys.map(keyToBytes) : [] }
+    return lease && { ...lease, keys: keys ? [...lease.keys] : [] }
   })
   const header = context.store.header(revision)
   if (found === undefined) return { header, ID: id, TTL: -1 }
@@ -67,7 +67,8 @@ export async function timeToLive(context: RpcContext, { ID: id, keys }: Decoded<
     ID: id,
     TTL: Math.floor(found.remainingMs / 1_000),
     grantedTTL: seconds(found.ttlMs),
-    keys: found.keys,
+    // The names are copied only now that their memory is reserved. Hundreds of calls can be inspected in one turn.
+    keys: found.keys.map(keyToBytes),
   }
 }
 

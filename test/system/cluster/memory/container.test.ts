@@ -20,7 +20,14 @@ import { LONG_NAME_STEPS } from './long-names.ts'
 const LIMIT_BYTES = 512 * 1_048_576
 const CLIENTS = 200
 /** All loads together take minutes, so only these run without QUORATE_FULL=1. */
-const SAMPLE = new Set(['GET /v1/diff', 'POST /v1/txn', '/etcdserverpb.Watch/Watch', 'revise', 'delete-range'])
+const SAMPLE = new Set([
+  'GET /v1/diff',
+  'POST /v1/txn',
+  '/etcdserverpb.Watch/Watch',
+  '/etcdserverpb.Lease/LeaseTimeToLive',
+  'revise',
+  'delete-range',
+])
 /** A client stops reading after this many bytes. */
 const READ_BYTES = 32_768
 /** Success, overload and timeout, in HTTP and gRPC. Anything else means that a load is malformed. */
