@@ -37,7 +37,7 @@ export const log = (io: DataIo, name: string | undefined, options: LogOptions): 
     // Changes are grouped only when listing a prefix.
     const isFolded = 'prefix' in keys && options.values !== true
     const { lines, older } = await linesOf(context, keys, options, isFolded)
-    if (lines.length === 0) await write(io.stderr, `no changes${hint(name)}\n`)
+    if (lines.length === 0) await write(io.stderr, `no changes in the history${hint(name)}\n`)
     await write(io.stdout, tableOf(lines.map((line) => cellsOf(line, 'prefix' in keys))))
     if (older !== undefined) await write(io.stderr, `${older}\n`)
     return EXIT.ok

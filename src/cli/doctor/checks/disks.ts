@@ -16,7 +16,7 @@ function space(node: NodeReport): Finding[] {
     ? [
         problem(
           `the disk of ${name} is full`,
-          `${left}; the node cannot be the leader, and writes fail if a majority of the disks are full`,
+          `${left}; writes that add data fail if the disks of at least half of the voters are full`,
           remedy,
         ),
       ]
