@@ -31,6 +31,7 @@ async function serve(): Promise<Served> {
     rmSync(directory, { recursive: true, force: true })
   })
   const [, port] = await running.until(/n1 \(pid \d+\) serves http:\/\/127\.0\.0\.1:(\d+)/)
+  await running.until(/this node is the leader/)
   return { running, port: Number(port) }
 }
 
