@@ -10,7 +10,12 @@ import { recordHash, rowHash } from '../kv/digest.ts'
 import { initialMeta } from '../kv/index.ts'
 import type { KvMeta } from '../kv/types.ts'
 import type { Clock, LostCluster, MemberInfo, StateStorage } from '../node/ports.ts'
-import { type DataDirectory, openDataDirectory, STORES_DIRECTORY } from '../storage/data-directory.ts'
+import {
+  type DataDirectory,
+  openDataDirectory,
+  STAGING_DIRECTORY,
+  STORES_DIRECTORY,
+} from '../storage/data-directory.ts'
 import { findForeignFile } from '../storage/directory-lock.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { writeIdentity } from '../storage/identity-file.ts'
@@ -53,8 +58,6 @@ export interface RestoreResult {
   readonly stores: readonly string[]
 }
 
-const STAGING = 'restoring'
-
 /**
  * The contents of a data directory, in the order in which they are moved. A directory without `identity` is not in use.
  */
@@ -84,7 +87,7 @@ export class StagingDirectory {
     const member = { id: randomId(), name, peer }
     try {
       const directory = await openDataDirectory({
-        path: `${dataDir}/${STAGING}`,
+        path: `${dataDir}/${STAGING_DIRECTORY}`,
         identity: {
           clusterId: randomId(),
           nodeId: member.id,
@@ -201,8 +204,9 @@ async function clear(path: string): Promise<void> {
       `${path} is already the data directory of a node and would be overwritten. Specify a new or empty directory with --data-dir`,
     )
   // A crash may have interrupted the final move. Without `identity`, whatever was moved is a leftover.
-  const isOurs = names.includes(STAGING)
-  const leftovers = isOurs ? [STAGING, ...CONTENT] : []
+  const isOurs = names.includes(STAGING_DIRECTORY)
+  // The staging directory is removed last, because it identifies the other leftovers after another crash.
+  const leftovers = isOurs ? [...CONTENT, STAGING_DIRECTORY] : []
   const known = new Set([STORES_DIRECTORY, ...leftovers])
   const foreign = await findForeignFile(nodeFileSystem, path, (name) => known.has(name))
   if (foreign !== undefined)
@@ -215,7 +219,7 @@ async function clear(path: string): Promise<void> {
 
 /** Removes the staging directory, and those of the `created` directories that are empty. */
 async function remove(dataDir: string, created: readonly string[]): Promise<void> {
-  await fs.rm(`${dataDir}/${STAGING}`, { recursive: true, force: true })
+  await fs.rm(`${dataDir}/${STAGING_DIRECTORY}`, { recursive: true, force: true })
   for (const path of created.toReversed()) if ((await fs.readdir(path)).length === 0) await fs.rmdir(path)
 }
 
@@ -230,8 +234,8 @@ async function syncTree(path: string): Promise<void> {
 
 async function publish(path: string): Promise<void> {
   for (const name of CONTENT) {
-    await fs.rename(`${path}/${STAGING}/${name}`, `${path}/${name}`)
+    await fs.rename(`${path}/${STAGING_DIRECTORY}/${name}`, `${path}/${name}`)
     await nodeFileSystem.syncDirectory(path)
   }
-  await fs.rm(`${path}/${STAGING}`, { recursive: true, force: true })
+  await fs.rm(`${path}/${STAGING_DIRECTORY}`, { recursive: true, force: true })
 }

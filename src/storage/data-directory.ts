@@ -69,6 +69,9 @@ const DATA_FORMAT_VERSION = 2
 /** The subdirectory for the additional stores of this machine. They outlive the data of `main`. */
 export const STORES_DIRECTORY = 'stores'
 
+/** The subdirectory in which a restore builds the data directory. */
+export const STAGING_DIRECTORY = 'restoring'
+
 const BALLAST_BYTES = 64 * 1024 * 1024
 
 /** Files that an interrupted initialisation may leave, in addition to the lock files. */
@@ -221,6 +224,11 @@ async function checkNoForeignFiles(fileSystem: FileSystem, path: string): Promis
     (name) => INITIALISATION_FILES.has(name) || RETIRED.test(name) || name === STORES_DIRECTORY,
   )
   if (foreign === undefined) return
+  if (foreign === STAGING_DIRECTORY)
+    throw new DataDirectoryError(
+      'NOT_EMPTY',
+      `${path} contains an unfinished restore. Wait for quorate restore to finish, or run it again if it was interrupted`,
+    )
   throw new DataDirectoryError(
     'NOT_EMPTY',
     `${path} is not empty (it contains ${foreign}) and is not a data directory: it has no file named identity. ` +

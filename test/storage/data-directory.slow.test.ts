@@ -155,6 +155,15 @@ describe('completeness', () => {
     expect(fs.readdirSync(root)).toEqual(['holiday.jpg'])
   })
 
+  test.each([[['restoring']], [['groups', 'restoring']]])(
+    'reports an unfinished restore that left %j',
+    async (names) => {
+      for (const name of names) fs.mkdirSync(file(name), { recursive: true })
+      await expect(open()).rejects.toThrow(/unfinished restore.*run it again/)
+      expect(fs.readdirSync(root)).toEqual(names)
+    },
+  )
+
   test('accepts what a file system or version control puts into an empty directory, but no other hidden file', async () => {
     fs.mkdirSync(file('.snapshot/hourly.0'), { recursive: true })
     fs.mkdirSync(file('lost+found'))
