@@ -1,5 +1,5 @@
 // Tests a `serve` process under client load: no request hangs at shutdown, and connections cannot exhaust its file
-// descriptors.
+// descriptors. It is isolated because the node would inherit the LevelDB files that other tests keep open.
 import { execFileSync } from 'node:child_process'
 import { Agent, request } from 'node:http'
 import { mkdtempSync, rmSync } from 'node:fs'
