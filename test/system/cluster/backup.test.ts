@@ -135,8 +135,9 @@ it('one of three directories is enough to recover everything that its node had',
       code: 1,
       text: expect.stringMatching(/is still running: n1 \(.*\), n2 \(.*\) can be reached/),
     })
-  await Promise.all(cluster.nodes.map((node) => node.stop()))
   const [n1, n2] = cluster.nodes
+  // These two need a stored state. A node that is killed this early may have the entries only in its log.
+  expect(await Promise.all([n1.stop('SIGTERM'), n2.stop('SIGTERM')])).toEqual([0, 0])
   await flipBit(`${n1.dataDir}/groups/0/pointer`, 10)
   const [log] = await readdir(`${n2.dataDir}/groups/0/log`)
   await flipBit(`${n2.dataDir}/groups/0/log/${log}`, 'key/7')
