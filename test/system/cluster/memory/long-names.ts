@@ -11,7 +11,6 @@ const LEASED = 10_000
 const LEASE = '00000000000f0000'
 /** LevelDB cannot shorten consecutive numbers, so its index holds these names in full. */
 const nameOf = (prefix, nth) => `${prefix}${String(nth).padStart(5, '0')}`.padEnd(4_096, '-')
-const prefixOf = (nth) => nameOf(nth % 2 === 0 ? 'long/a/' : 'long/b/', 1_000 * (nth >> 1)).slice(0, 9)
 const times = (length, make) => Array.from({ length }, (_, nth) => make(nth))
 const base64 = (text) => bytes(text).toString('base64')
 const etcdRange = (half) => ({ key: base64(`long/${half}/`), range_end: base64(`long/${half}0`) })
@@ -101,12 +100,6 @@ export const LONG_NAME_STEPS = {
     await must('GET', '/v1/kv/compared')
   },
 
-  'drops a result that has all names': async ({ node }) => {
-    const pages = times(100, (nth) => ({ get: { prefix: prefixOf(nth), limit: 1_000 } }))
-    const { code, outcome } = await slowWrite(node, 'POST', '/v1/txn', bodyOf(pages))
-    expect([code, outcome]).toEqual(['RANGE_TOO_LARGE', 'unknown'])
-  },
-
   'deletes a range in a transaction': async ({ node }) => {
     deletion = (await slowWrite(node, 'POST', '/v1/txn', bodyOf([{ delete: { prefix: 'long/a/' } }]))).revision
   },
@@ -158,5 +151,14 @@ export const LONG_NAME_STEPS = {
     await node.http('POST', '/v3/lease/grant', JSON.stringify({ ID: parseInt(LEASE, 16), TTL: 3_600 }))
     await fill(must, 'held/', LEASED, { lease: LEASE })
     await must('DELETE', `/v1/leases/${LEASE}`)
+  },
+
+  'drops a result with 100,000 names': async ({ node, must, restart }) => {
+    await fill(must, 'read/', 10_000)
+    // The earlier steps can leave the node short of memory for good. It would then reject this request unexecuted.
+    await restart()
+    const pages = times(100, (nth) => ({ get: { prefix: `read/0${nth % 10}`, limit: 1_000 } }))
+    const { code, outcome } = await slowWrite(node, 'POST', '/v1/txn', bodyOf(pages))
+    expect([code, outcome]).toEqual(['RANGE_TOO_LARGE', 'unknown'])
   },
 }
