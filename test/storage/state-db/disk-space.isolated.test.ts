@@ -5,6 +5,7 @@ import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { deferred } from '../../../src/lib/deferred.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
+import { Database } from '../../../src/storage/state-db/disk/database.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore, openDatabase } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
 import { recordKey, recordsAfter } from '../../../src/storage/state-db/format/keys.ts'
 import { waitFor } from '../../support/wait-for.ts'
@@ -135,6 +136,22 @@ describe('a store that has already grown', () => {
     await verifyOverwrites(store)
     expect(warnings).toEqual([])
   })
+})
+
+it('frees the records that a rewrite had copied before a pass removed them from the old files', async () => {
+  const states = await open(RECLAIMING)
+  const store = states.current
+  const realFill = Reflect.get(Database.prototype, 'fillMirror')
+  vi.spyOn(Database.prototype, 'fillMirror').mockImplementationOnce(async function (task) {
+    await realFill.call(this, task)
+    await overwrite(store, 12 * WRITES_PER_MIB)
+    // The main database is the last part of a pass.
+    await waitFor(() => expect(compactRange.mock.lastCall[0]).toEqual(Buffer.of(0)))
+    expect(diskMiB()).toBeGreaterThan(12)
+  })
+  await states.rewrite()
+  await shrinksBelow(4)
+  await verifyOverwrites(store)
 })
 
 it('frees a few large values that are deleted among many small ones, although the store does not grow', async () => {

@@ -98,6 +98,10 @@ export class HistoryRemover {
     this.#reclaimer.reportSpaceLow(isLow)
   }
 
+  duringRewrite(rewrite: () => Promise<void>): Promise<void> {
+    return this.#reclaimer.duringRewrite(rewrite)
+  }
+
   /** Called when a view closes, which may make more history removable. */
   resume(): void {
     this.#wake()

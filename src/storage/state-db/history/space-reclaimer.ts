@@ -66,7 +66,7 @@ export class SpaceReclaimer {
   #surveyedBelow: Revision
   /** A pass that waits for the deletions below a revision. */
   #waiting: { readonly progress: Revision; readonly reached: Deferred<void> } | undefined
-  /** The revision of an explicit compaction that has been swept since the last pass began. */
+  /** Makes the next pass due regardless of the garbage. It is the revision of the latest explicit compaction. */
   #requestedBelow: Revision | undefined
   /** True if the garbage must be estimated again. */
   #isOutdated = false
@@ -77,6 +77,7 @@ export class SpaceReclaimer {
   /** What the last pass left below its progress. It is 0 without a hint, so the first pass finds any older garbage. */
   #keptBytes: number
   #writtenBytes = 0
+  #sliceCount = 0
   #running: Promise<void> | undefined
   #isFailing = false
   #isSpaceLow = false
@@ -141,6 +142,15 @@ export class SpaceReclaimer {
     this.#sweptBelow = sweptBelow ?? this.#sweptBelow
     if (this.#progress >= this.awaitedProgress) this.#waiting?.reached.resolve()
     if (progress !== undefined || sweptBelow !== undefined) this.check()
+  }
+
+  /** During a rewrite, slices compact only the old files. Their pass is therefore repeated on the new ones. */
+  async duringRewrite(rewrite: () => Promise<void>): Promise<void> {
+    const sliceCount = this.#sliceCount
+    await rewrite()
+    if (this.#sliceCount === sliceCount) return
+    this.#requestedBelow = this.#sweptBelow
+    this.check()
   }
 
   /** Resolves when the current slice has finished. */
@@ -217,6 +227,7 @@ export class SpaceReclaimer {
         continue
       }
       rest = slice.rest
+      this.#sliceCount++
       onReclaimed()
       const now = { atMs: clock.now(), writtenBytes: this.#writtenBytes }
       const bytesPerMs = (now.writtenBytes - last.writtenBytes) / Math.max(1, now.atMs - last.atMs)
