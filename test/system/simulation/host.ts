@@ -1,5 +1,5 @@
 // One run of a simulated process: whether it is alive or paused, and its clock. A dead process receives no input and
-// its timers do not fire. Input for a paused process is queued until it resumes.
+// its timers do not fire. Input for a paused process is queued until it resumes, and keeps its order.
 import type { Clock, Timer } from '../../../src/node/ports.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { Planned, World } from './world.ts'
@@ -68,8 +68,9 @@ export class Host {
   /** Something arrives from outside: a message, a finished operation of the disk, a request. */
   input(callback: () => void): void {
     if (!this.#isAlive) return
-    if (this.#isPaused) this.#inputs.push(callback)
-    else callback()
+    if (!this.#isPaused && this.#inputs.length === 0) return callback()
+    this.#inputs.push(callback)
+    if (!this.#isPaused) this.#scheduleInput()
   }
 
   kill(): void {
@@ -90,18 +91,18 @@ export class Host {
     this.#isPaused = false
     const stalledMs = this.#world.nowMs - this.#pausedAtMs
     this.#pausedMs += stalledMs
-    const [timers, inputs] = [this.#timers, this.#inputs]
-    this.#timers = []
-    this.#inputs = []
-    for (const callback of timers) this.#world.after(0, () => this.#timer(callback))
-    const isLong = stalledMs >= LONG_STALL_MS
-    if (isLong) this.#unread += inputs.length
-    for (const callback of inputs) {
-      this.#world.after(0, () => {
-        if (isLong) this.#unread--
-        this.input(callback)
-      })
-    }
+    for (const callback of this.#timers.splice(0)) this.#world.after(0, () => this.#timer(callback))
+    if (stalledMs >= LONG_STALL_MS) this.#unread = this.#inputs.length
+    this.#inputs.forEach(() => this.#scheduleInput())
+  }
+
+  /** Handles the oldest queued input in an event of its own. */
+  #scheduleInput(): void {
+    this.#world.after(0, () => {
+      if (this.#isPaused) return
+      if (this.#unread > 0) this.#unread--
+      this.#inputs.shift()?.()
+    })
   }
 
   get #nowMs(): number {

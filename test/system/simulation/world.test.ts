@@ -93,6 +93,21 @@ describe('a process', () => {
     expect(seen).toEqual(['timer', 'input', 'soon'])
   })
 
+  it('handles its input in order if more arrives while it catches up after a pause', async () => {
+    const world = new World()
+    const host = hostOf(world)
+    const seen: string[] = []
+    host.pause()
+    host.input(() => {
+      seen.push('first')
+      host.input(() => seen.push('third'))
+    })
+    host.input(() => seen.push('second'))
+    host.resume()
+    await world.run(1)
+    expect(seen).toEqual(['first', 'second', 'third'])
+  })
+
   it('fails the seed if it retries until a deadline without ever waiting', async () => {
     const world = new World()
     const { clock } = hostOf(world)

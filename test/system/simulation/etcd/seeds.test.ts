@@ -22,3 +22,8 @@ it("the etcd API keeps etcd's guarantees under faults", async () => {
   const faults = ['partition', 'restart', ...(SEEDS.length > 8 ? ['etcd-watch-compacted'] : [])]
   expect(Object.keys(counts)).toEqual(expect.arrayContaining([...exercised, ...faults]))
 })
+
+// Its client creates a watch while the node still has an earlier request queued after a pause.
+it('seed 850321064 confirms watches in order', async () => {
+  expectPassed(await runSeed(850321064, { isAboutEtcd: true }), '--etcd ')
+})
