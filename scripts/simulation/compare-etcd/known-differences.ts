@@ -19,8 +19,10 @@ export function isKnownDifference(
 ): boolean {
   if ('error' in ours || 'error' in theirs) return false
   if (operation.op !== 'watch') return isDeepStrictEqual(withoutTies(operation, theirs), withoutTies(operation, ours))
-  const isKept = ({ kind, entry }: Event): boolean => kind === 'put' || entry.modRevision !== compacted
-  return isDeepStrictEqual(theirs, { ...ours, events: ours.events?.filter(isKept) })
+  const isAtCompaction = ({ entry }: Event): boolean => entry.modRevision === compacted
+  const events = ours.events?.map((event) => (isAtCompaction(event) ? { ...event, prev: null } : event))
+  const withoutDeletes = events?.filter((event) => event.kind === 'put' || !isAtCompaction(event))
+  return [events, withoutDeletes].some((each) => isDeepStrictEqual(theirs, { ...ours, events: each }))
 }
 
 /** Orders entries with equal sort fields by key. If a limit cuts such a group, its members may differ too. */
