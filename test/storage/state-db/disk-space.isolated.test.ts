@@ -142,8 +142,8 @@ it('frees the records that a rewrite had copied before a pass removed them from 
   const states = await open(RECLAIMING)
   const store = states.current
   const realFill = Reflect.get(Database.prototype, 'fillMirror')
-  vi.spyOn(Database.prototype, 'fillMirror').mockImplementationOnce(async function (task) {
-    await realFill.call(this, task)
+  vi.spyOn(Database.prototype, 'fillMirror').mockImplementationOnce(async function (task, end) {
+    await realFill.call(this, task, end)
     await overwrite(store, 12 * WRITES_PER_MIB)
     // The main database is the last part of a pass.
     await waitFor(() => expect(compactRange.mock.lastCall[0]).toEqual(Buffer.of(0)))

@@ -2,12 +2,13 @@
 // stays available.
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { encodePurge, purgeRow } from '../../../src/kv/history/purges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { eraseRetired } from '../../../src/storage/erase-retired.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { replaceSmallFile } from '../../../src/storage/small-file.ts'
+import { PartitionedEngine } from '../../../src/storage/state-db/disk/partitioned-engine.ts'
 import { PointerFile } from '../../../src/storage/state-db/disk/pointer-file.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import { filesWith } from '../../support/find-in-files.ts'
@@ -94,6 +95,39 @@ describe.each(FIXTURES)('a rewrite on %s', (_name, makeFixture) => {
     current.onFailure((error) => failures.push(error))
     await current.scrub()
     expect(failures).toEqual([])
+    await current.close()
+  })
+
+  it.each([
+    ['one partition', {}],
+    ['new partitions', PARTITIONED],
+  ])('finishes although each step is followed by more records in %s', async (_where, options) => {
+    const { home: fixture, storage, store, writer } = await open(makeFixture, options)
+    const texts = []
+    const writeMore = async () => {
+      for (let nth = 0; nth < 45; nth++) {
+        texts.push(`value ${texts.length}`)
+        await write(writer, 'key', texts.at(-1))
+      }
+      await store.drain()
+    }
+    for (let nth = 0; nth < 3; nth++) await writeMore()
+    let steps = 0
+    const realRewrite = Reflect.get(PartitionedEngine.prototype, 'rewrite')
+    const rewrite = vi.spyOn(PartitionedEngine.prototype, 'rewrite').mockImplementation(function (target, task) {
+      const step = async (copy) => {
+        expect(++steps).toBeLessThan(40)
+        const result = await task.step(copy)
+        await writeMore()
+        return result
+      }
+      return realRewrite.call(this, target, { ...task, step })
+    })
+    await storage.rewrite().finally(() => rewrite.mockRestore())
+    await writeMore()
+    await store.close()
+    const { current } = await fixture.open(options)
+    expect((await historyOf(current)).map(([, , text]) => text)).toEqual(texts)
     await current.close()
   })
 
@@ -217,6 +251,29 @@ it('survives a crash, or a failed write to the new state, at every write', async
     }
   }
   expect(points).toBeGreaterThan(5)
+})
+
+it('fails without harm to the current state if it cannot mirror a new partition', async () => {
+  let writesLeft = Infinity
+  const store = new MemoryStore({
+    schedule: async (kind, work) => {
+      if (kind === 'write' && writesLeft-- === 0) throw new Error('no space left')
+      return work()
+    },
+  })
+  const engine = await store.open(1, 'new')
+  const commit = vi.fn()
+  const task = { transform: ([, value]) => value, step: (copy) => copy(), settle: vi.fn(), commit }
+  task.settle.mockImplementationOnce(() => {
+    writesLeft = 1
+    return engine.beginPartition(10, true)
+  })
+  await expect(engine.rewrite(await store.open(2, 'new'), task)).rejects.toThrow('no space left')
+  expect(commit).not.toHaveBeenCalled()
+  expect(engine.partitions).toHaveLength(2)
+  await engine.rewrite(await store.open(3, 'new'), task)
+  expect(commit).toHaveBeenCalledOnce()
+  await engine.close()
 })
 
 it('does not undo a distrust decision', async () => {

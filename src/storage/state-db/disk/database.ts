@@ -74,7 +74,11 @@ export class Database implements Omit<Engine, 'close'> {
 
   /** Counts as a write for the read fence, because LevelDB writes its memtable to a file. */
   async flushMemtable(): Promise<void> {
-    await this.#fence.write(() => this.#engine.flushMemtable())
+    await this.#fence.write(async () => {
+      const mirror = this.#mirror
+      await this.#engine.flushMemtable()
+      await mirror?.engine.flushMemtable().catch((error: unknown) => this.#failMirror(mirror, error))
+    })
   }
 
   hold(): void {
@@ -96,13 +100,21 @@ export class Database implements Omit<Engine, 'close'> {
     this.#mirror = { engine }
   }
 
-  /** Copies all rows to the mirror. Batches that were created before `beginMirror` must have been written. */
-  async fillMirror({ step, transform }: RewriteTask): Promise<void> {
+  /** Returns the lowest key above all rows. */
+  async endOfRows(): Promise<Buffer> {
+    const [last] = await this.rows({ gte: FIRST_KEY, lt: KEYS_END, isReverse: true }, 1)
+    return last === undefined ? FIRST_KEY : keyAfter(last[0])
+  }
+
+  /**
+   * Copies the rows below `end` to the mirror. Batches that were created before `beginMirror` must have been written.
+   */
+  async fillMirror({ step, transform }: RewriteTask, end: Buffer): Promise<void> {
     const { engine } = present(this.#mirror, 'the mirror')
     // No write runs between the read and the write of a step, so a copied row never replaces a newer one.
     const copySome = async (gte: Buffer): Promise<Buffer | undefined> => {
       this.checkMirror()
-      const rows = await this.#engine.rows({ gte, lt: KEYS_END }, ROWS_PER_STEP)
+      const rows = await this.#engine.rows({ gte, lt: end }, ROWS_PER_STEP)
       const values = rows.map(transform)
       const batch = engine.batch()
       for (const [nth, [key]] of rows.entries()) batch.put(key, values[nth]!)
@@ -142,15 +154,17 @@ export class Database implements Omit<Engine, 'close'> {
     await this.#fence.write(() => engine.close())
   }
 
+  /** Before the switch, a mirror failure only aborts the rewrite. */
+  #failMirror(mirror: Mirror, error: unknown): void {
+    if (this.#engine === mirror.engine) throw error
+    mirror.failure ??= { error }
+  }
+
   #mirrored(batch: EngineBatch, mirror: Mirror): EngineBatch {
     const copy = mirror.engine.batch()
     const writeBoth = async (): Promise<void> => {
       await batch.write()
-      await copy.write().catch((error: unknown) => {
-        // Before the switch, a mirror failure only aborts the rewrite.
-        if (this.#engine === mirror.engine) throw error
-        mirror.failure ??= { error }
-      })
+      await copy.write().catch((error: unknown) => this.#failMirror(mirror, error))
     }
     return {
       put: (key, value) => {

@@ -146,6 +146,8 @@ export class PartitionedEngine implements StateEngine {
   #flushing: Promise<void> = Promise.resolve()
   /** The tail of the queue of writes and other exclusive tasks. */
   #lastTask: Promise<unknown> = Promise.resolve()
+  /** During a rewrite, adds a partition to the new state before it gets any records. */
+  #onNewPartition: ((partition: Partition) => Promise<void>) | undefined
 
   private constructor(store: PartitionStore, layout: Layout) {
     this.#store = store
@@ -193,6 +195,7 @@ export class PartitionedEngine implements StateEngine {
       const database = hasOwnDatabase ? new Database(await this.#store.open(name)) : partitions[0]!.database
       const made = partitionIn(database, name)
       this.#stored.add(made)
+      await this.#onNewPartition?.(made)
       return made
     })
     this.#layout = new Layout(this.#layout.main, [...this.#layout.partitions, partition])
@@ -299,6 +302,7 @@ export class PartitionedEngine implements StateEngine {
     for (const database of this.#layout.databases) await database.close()
   }
 
+  /** Copies only the records that exist at the start. If it also copied the mirrored ones, it might never catch up. */
   async #rewrite(target: PartitionedEngine, task: RewriteTask): Promise<void> {
     const { main, partitions } = this.#layout
     const first = partitions[0]!
@@ -307,34 +311,37 @@ export class PartitionedEngine implements StateEngine {
       [main, target.#layout.main.engine],
       [first.database, target.#layout.partitions[0]!.database.engine],
     ])
-    const made = new Set([first])
-    const filled = new Set<Database>()
-    const trySwitch = async (): Promise<boolean> => {
-      if (made.size < this.#stored.size) return false // A partition was added during the copy.
-      for (const database of filled) database.checkMirror()
+    const failures: unknown[] = []
+    const mirrorPartition = async ({ name, database }: Partition): Promise<void> => {
+      await target.#store.make(name)
+      if (!name.hasOwnDatabase) return
+      const mirror = await target.#store.open(name)
+      unused.set(database, mirror)
+      database.beginMirror(mirror)
+    }
+    const switchToTarget = async (): Promise<void> => {
+      this.#onNewPartition = undefined
+      if (failures.length > 0) throw failures[0]
+      for (const database of unused.keys()) database.checkMirror()
       await task.commit()
-      for (const database of filled) unused.set(database, database.switchToMirror())
+      for (const database of unused.keys()) unused.set(database, database.switchToMirror())
       this.#store = target.#store
-      return true
     }
     try {
-      do {
-        for (const partition of this.#stored) {
-          if (made.has(partition)) continue
-          const { name, database } = partition
-          await target.#store.make(name)
-          if (name.hasOwnDatabase) unused.set(database, await target.#store.open(name))
-          made.add(partition)
-        }
-        const due = [...unused].filter(([database]) => !filled.has(database))
-        for (const [database, mirror] of due) database.beginMirror(mirror)
-        await task.settle()
-        for (const [database] of due) {
-          await database.fillMirror(task)
-          filled.add(database)
-        }
-      } while (!(await this.withoutWrites(trySwitch)))
+      for (const [database, mirror] of unused) database.beginMirror(mirror)
+      for (const partition of this.#stored) if (partition !== first) await mirrorPartition(partition)
+      const existing = [...unused.keys()]
+      this.#onNewPartition = (partition) =>
+        mirrorPartition(partition).catch((error: unknown) => void failures.push(error))
+      await task.settle()
+      const ends = new Map<Database, Buffer>()
+      for (const database of existing) ends.set(database, await task.step(() => database.endOfRows()))
+      for (const [database, end] of ends) await database.fillMirror(task, end)
+      await this.withoutWrites(switchToTarget)
     } finally {
+      this.#onNewPartition = undefined
+      // A new partition may still be opening its mirror.
+      await this.#lastTask
       for (const database of unused.keys()) database.abandonMirror()
       try {
         await task.settle()
