@@ -27,6 +27,9 @@ const LIMITS = {
   leveldb: { ...divided({ recordsBufferSize, mainBufferSize }), maxFileSize: Math.max(MiB, maxFileSize / SCALE) },
 }
 
+/** Identifies the only timer that `settle` ignores. On a busy machine, a pause within a pass can be even longer. */
+const SMALL_PORTION_DELAY_MS = 60_000
+
 /** What a stored value counts as in the formula of docs/operations/deployment.md. */
 const sizeOf = ({ key, value }) => (value?.length ?? 0) + 2 * key.length + 150
 
@@ -120,7 +123,7 @@ export class AgingStore {
   }
 
   #after = (delayMs, callback) => {
-    let weight = delayMs < 60_000 ? 1 : 0
+    let weight = delayMs === SMALL_PORTION_DELAY_MS ? 0 : 1
     this.#pendingCallbacks += weight
     const end = () => {
       this.#pendingCallbacks -= weight
