@@ -70,6 +70,8 @@ describe('invalid usage', () => {
   it.each([
     [['srve'], /unknown command 'srve'[\s\S]*Did you mean serve\?/],
     [['serve', '--nmae', 'n1'], /unknown option '--nmae'[\s\S]*Did you mean --name\?/],
+    [['backup', 'verify', 'file', '--endpoints', 'url'], /unknown option '--endpoints'(?![\s\S]*--endpoints\?)/],
+    [['backup', 'file', '--endpionts', 'url'], /Did you mean --endpoints\?/],
     [['serve', '--name'], /option '--name <NAME>' argument missing/],
     [['serve', 'extra'], /too many arguments for 'serve'/],
     [['dev', '--nodes', '8'], /'--nodes <COUNT>' argument '8' is invalid\. It must be an integer from 1 to 7/],

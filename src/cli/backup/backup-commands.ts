@@ -134,6 +134,8 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     visibleArguments: () => create.createHelp().visibleArguments(create),
     visibleOptions: () => create.createHelp().visibleOptions(create),
   })
+  // Otherwise, commander would suggest the options in this help for a mistake in `list` or `verify`.
+  command.enablePositionalOptions()
   registerRestore(program, io)
   registerRecover(program, io)
 }
