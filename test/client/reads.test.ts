@@ -20,6 +20,9 @@ beforeEach(async () => {
 })
 afterEach(() => cluster[Symbol.asyncDispose]())
 
+/** Its clock stands still, so a slow response causes no further request. */
+const patientClient = () => cluster.client({}, { clock: new VirtualClock() })
+
 const keys = (count: number): string[] => Array.from({ length: count }, (_, at) => `k${at}`)
 
 /** The results for the next reads of a key, in order. */
@@ -35,7 +38,7 @@ function failing(key: string, ...errors: QuorateError[]): void {
 
 describe('batched reads', () => {
   test('share one request and get separate results', async () => {
-    await using client = cluster.client()
+    await using client = patientClient()
     for (const key of keys(20)) await client.put(key, `value of ${key}`)
     const before = cluster.requests.length
     const entries = await Promise.all([...keys(20), 'gone'].map((key) => client.get(key)))
@@ -67,7 +70,7 @@ describe('batched reads', () => {
   })
 
   test('fail independently, and a retryable failure is retried alone', async () => {
-    await using client = cluster.client()
+    await using client = patientClient()
     await client.put('k0', 'v')
     failing('k1', new QuorateError('NOT_READY', 'not yet'))
     const before = cluster.requests.length
@@ -82,7 +85,7 @@ describe('batched reads', () => {
   })
 
   test('are split over several responses if their values do not fit in one', async () => {
-    await using client = cluster.client()
+    await using client = patientClient()
     for (const key of keys(5)) await client.put(key, Buffer.alloc(WIRE_LIMITS.batchReadBytesMax / 2, key))
     const before = cluster.batches
     const entries = await Promise.all(keys(5).map((key) => client.get(key)))
@@ -91,7 +94,7 @@ describe('batched reads', () => {
   })
 
   test('are resent a linear number of times if values are large, and batches grow again', async () => {
-    await using client = cluster.client({ timeoutMs: 60_000 })
+    await using client = patientClient()
     await client.put('large', Buffer.alloc(WIRE_LIMITS.batchReadBytesMax / 2))
     const batchSizes = async (wanted: string[]): Promise<number[]> => {
       const before = cluster.requests.length
