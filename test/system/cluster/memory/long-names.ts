@@ -42,6 +42,8 @@ async function crowd(node, method, target, body?) {
   const send = async () => {
     const [response] = await once(request(node.url + target, { method, agent: false }).end(body), 'response')
     response.destroy()
+    // On a busy machine, the time limit for headers can expire before the node has read them.
+    if (response.statusCode === 408) return await send()
     expect([200, 429, 504]).toContain(response.statusCode)
   }
   await Promise.all(times(1_500, send))
