@@ -6,7 +6,9 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Logger } from '../node/ports.ts'
 import { loadMallocTrim } from '../platform/malloc-trim.ts'
+import { systemClock } from '../system-clock.ts'
 import { SILENT } from '../transport/discovery.ts'
+import { RateLimitedLog } from '../transport/rate-limited-log.ts'
 import { unguardedMemory, type ProcessMemory } from './memory-limit.ts'
 import { ownPrivateBytes } from '../platform/memory.ts'
 
@@ -24,6 +26,8 @@ const POLL_MS = 25
 const POLLS = 40
 /** While memory is short, garbage is also collected at this interval, because requests may have finished. */
 const RECOLLECT_MS = 2_000
+const WARNING_INTERVAL_MS = 60_000
+const CACHE_EMPTIED = 'memory is short, so the cache was emptied; if this recurs, add memory or lower --cache-size'
 
 interface GuardedProcess {
   limitBytes(): number
@@ -46,12 +50,17 @@ export function guardProcess(configuredBytes: number | undefined, logger: Logger
   }
   const source = configuredBytes === undefined ? 'the cgroup' : '--memory-limit'
   logger.info({}, `the memory limit is ${Math.round(limit.totalBytes / 1_048_576)} MiB, from ${source}`)
+  const log = new RateLimitedLog(logger, systemClock, WARNING_INTERVAL_MS)
   const isShort = memoryGuard({
     limitBytes: () => limit.availableBytes(),
     usedBytes,
     collectGarbage,
     trim: loadMallocTrim(logger),
-    releaseCaches: () => memory.releaseCache?.() === true,
+    releaseCaches: () => {
+      const isReleased = memory.releaseCache?.() === true
+      if (isReleased) log.warn('cache', {}, CACHE_EMPTIED)
+      return isReleased
+    },
     now: () => performance.now(),
   })
   const memory: ProcessMemory = { limit, isShort }
