@@ -79,7 +79,7 @@ export async function readBackup(
 }
 
 function keyError(name: string, preamble: Preamble, keyId: string | undefined, keys: readonly Uint8Array[]): Error {
-  const used = `the key that ${preamble.member} used at ${new Date(preamble.takenAtMs).toISOString()}`
+  const used = `the key that was used to back up ${preamble.member} at ${new Date(preamble.takenAtMs).toISOString()}`
   const needs = `${name} is encrypted with ${used}${keyId === undefined ? '' : `, whose SHA-256 starts with ${keyId}`}`
   if (keys.length === 0) return new BackupKeyError('KEY_NEEDED', `${needs}; specify it with --key-file`, keyId)
   const given = keys.map(keyIdOf).join(', ')

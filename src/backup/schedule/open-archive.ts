@@ -61,6 +61,6 @@ async function readKeyFile(file: string): Promise<Buffer> {
   if (key.length >= KEY_BYTES_MIN) return key
   throw new ArchiveError(
     'BAD_KEY',
-    `${file} has only ${key.length} bytes, which is too short for a key. Generate one with: openssl rand -out ${file} 32`,
+    `${file} has only ${key.length} bytes, which is too short for a key. An existing backup needs its original key. For new backups, generate one with: openssl rand -out ${file} 32`,
   )
 }

@@ -17,7 +17,16 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { isStdout, rejectStream, replaceFile } from '../shared/files.ts'
 import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
-import { CommandFailure, EXIT, printable, reportError, writeJson, writeOrFail, usageError } from '../shared/output.ts'
+import {
+  CommandFailure,
+  EXIT,
+  printable,
+  reportError,
+  warn,
+  writeJson,
+  writeOrFail,
+  usageError,
+} from '../shared/output.ts'
 import { withProgress, ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 
@@ -111,6 +120,12 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
     }
     if (options.allStores === true) throw usageError('--all-stores needs a directory or bucket')
     const keyList = await readKeyFiles(options.keyFile)
+    if ((await fs.stat(file)).isDirectory())
+      throw new CommandFailure(
+        'EISDIR',
+        EXIT.notApplied,
+        `${file} is a data directory, not a backup; to check that it can be restored, use quorate recover`,
+      )
     const preamble = await verifyChecksums(io, file, keyList)
     const { store = MAIN_STORE } = preamble
     if (![undefined, store, withoutShard(store)].includes(options.store))
@@ -124,6 +139,8 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
         restoreBackup(destination, await openBackup(io, 'test-restored', file, keyList)),
       )
     const { keys, revision, clusterId, takenAtMs, release, digest, members } = preamble
+    if (options.cluster !== undefined)
+      await warn(io, options, '--cluster was ignored, because it selects only scheduled backups')
     const takenAt = new Date(takenAtMs).toISOString()
     if (options.json === true)
       await writeJson(io, { ok: true, store, keys, revision, clusterId, takenAt, release, digest, members })

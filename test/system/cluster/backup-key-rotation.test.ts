@@ -57,7 +57,7 @@ it('after a rolling change of the key, the new key restores the newest state, an
   await archived(await put(cluster.nodes[0], 'after'))
   expect(await restore('newest', [newKey])).toEqual({ config: 'after' })
   // Step 3.
-  expect((await verify(newKey)).stderr).toMatch(/^warning: .* not checked\. .* is encrypted with the key that n\d used/)
+  expect((await verify(newKey)).stderr).toMatch(/^warning: .* not checked\. .* the key that was used to back up n\d/)
   expect(await verify(oldKey, newKey)).toMatchObject({ stderr: '', exitCode: undefined })
   expect(await restore('earlier', [oldKey, newKey], '--revision', `${before}`)).toEqual({ config: 'before' })
 }, 300_000)
