@@ -2,6 +2,7 @@
 import { createInterface } from 'node:readline'
 import { once } from 'node:events'
 import { get, request } from 'node:http'
+import { setTimeout as delay } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { bytes } from '../../../server/etcd/harness.ts'
 import { until } from '../../../support/real-cluster.ts'
@@ -26,10 +27,11 @@ async function fill(must, prefix, count, more = {}) {
 /** On a busy machine, a write can outlast the longest timeout. Returns its response, with the revision after it. */
 async function slowWrite(node, method, target, body?) {
   let response
-  // The previous step may have left the node short of memory.
+  // The previous step may have left the node busy, or short of memory.
   await until(`${method} ${target} is admitted`, async () => {
     response = await node.http(method, `${target}${target.includes('?') ? '&' : '?'}timeout=60s`, body)
-    return response.status !== 429
+    const hasExpired = response.status === 504 && JSON.parse(response.text).outcome === 'not-applied'
+    return response.status !== 429 && !hasExpired
   })
   for (;;) {
     const later = await node.http('POST', '/v1/txn?timeout=60s', bodyOf([{ delete: { key: 'none' } }]))
@@ -73,6 +75,11 @@ export const LONG_NAME_STEPS = {
     const { revision } = await txn(must, [{ put: { key: 'json/p', value } }, { put: { key: 'json/p/k1', value: '1' } }])
     await must('PUT', '/v1/kv/json/p/k1', '2')
     await crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'json/', to: `r${revision}`, dryRun: true }))
+  },
+
+  // A purge keeps a second state open. Memory can then stay short, and the node rejects long names.
+  'finishes the earlier purges': async ({ must }) => {
+    while (!(await read(must, '/v1/purge')).complete) await delay(1_000)
   },
 
   'stores the keys': async ({ must }) => {
