@@ -45,9 +45,13 @@ async function fill(client) {
   return lease
 }
 
+/** A learner is ready, but not while the joint configuration that promotes it is in effect. */
+const BEING_PROMOTED = '"checks":{"member":"this node is about to become a voter"}'
+
 async function checkReady(node) {
   const { status, text } = await readiness(node)
-  if (status !== 200 && serving.has(node)) problems.add(`${node.name} was not ready: ${text}`)
+  if (status === 200 || text.includes(BEING_PROMOTED)) return
+  if (serving.has(node)) problems.add(`${node.name} was not ready: ${text}`)
 }
 
 /** Makes up to 200 puts and 2,000 gets per second, and checks readiness, until the returned function is called. */
@@ -160,6 +164,7 @@ it.skipIf(process.platform !== 'linux')(
     await job('join two nodes', 3 + ONE_PASS, { leader, 'new node': follower }, () =>
       Promise.all([other, follower].map(joinCluster)),
     )
+    for (const node of serving) await eventually(async () => (await readiness(node)).status === 200)
     // The follower has just freed its garbage, so it has no reason to rewrite its records.
     await job(`load alone, ${LOAD_PUTS / 1_000} MB of puts`, 0.1, { follower }, async () => {
       await logins.revoke()
