@@ -166,6 +166,11 @@ say "a member is killed"
 end $third
 sleep 90
 ! has_result 'count_over_time(ALERTS{alertstate="firing",job="full"}[2h])' || fail "a healthy node raised an alert"
+say "a token expires"
+auth() { node "$root/dist/cli/quorate.cjs" auth "$@" --endpoints 127.0.0.1:18780 --timeout 60s; }
+auth init --output admin.token
+auth account shop --token-file admin.token
+auth token shop --ttl 3m --output shop.token --token-file admin.token
 say "a disk is full"
 head -c 350M /dev/zero >full/fill
 say "disks are slow"
