@@ -128,6 +128,26 @@ test('says when a write removes a TTL or changes a content type', async () => {
   ])
 })
 
+test.each([
+  '',
+  'application/octet-stream',
+  'application/x-www-form-urlencoded',
+  'Application/X-WWW-Form-Urlencoded ; charset=utf-8',
+  'Application/Octet-Stream',
+  ' text/plain ',
+  'text/plain; name=é',
+  'text/plain; name=€',
+  'text/plain; name=Ł',
+])('compares the content type %j as it is stored', async (contentType) => {
+  await imported(JSON.stringify([{ key: 'p/a', value: '1', contentType }]))
+  const text = JSON.stringify([{ key: 'p/a', value: '2', contentType }])
+  const { stdout, exitCode } = await pruned(text, '--diff', '--json')
+  const { writtenKeys, diff } = JSON.parse(stdout)
+  expect([exitCode, writtenKeys]).toEqual([0, [{ key: 'p/a' }]])
+  expect(diff[0].after.contentType).toBe((await client.get('p/a')).contentType)
+  for (const command of [imported, pruned]) expect((await command(text)).stdout).toMatch(/^0 keys written, 1 unchanged/)
+})
+
 test('deletes more keys than one transaction holds, under a binary prefix', async () => {
   await fill(Object.fromEntries(Array.from({ length: 300 }, (_, nth) => [`\xff/${nth}`, '1'])))
   const { stdout } = await imported('{"a":1}', '--key64', '--from-prefix', '', '--to-prefix', '_y8', '--prune', '_y8')

@@ -4,6 +4,7 @@ import type { Key } from '../../client/index.ts'
 export interface ImportedEntry {
   readonly key: Key
   readonly value: Uint8Array
+  /** Normalized, so that it can be compared with that of a stored entry. Undefined for the default. */
   readonly contentType?: string | undefined
   readonly ttlMs?: number | undefined
   /** Whether the key had a lease. If `ttlMs` is undefined, the input does not include its TTL. */

@@ -5,6 +5,7 @@ import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { keyOfJson, valueOfJson } from '../../client/entries/json.ts'
 import { LONE_SURROGATE } from '../../client/entries/keys.ts'
+import { storedContentType } from '../../client/options/commands.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import { LineSplitter } from '../../lib/lines.ts'
 import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
@@ -170,5 +171,12 @@ export function entryOf(document: JsonObject, where: string): ImportedEntry {
     throw invalid('the entry has a lone surrogate, which UTF-8 cannot encode')
   if (contentType !== undefined && typeof contentType !== 'string') throw invalid('the "contentType" must be a string')
   if (ttlMs !== undefined && !isCount(ttlMs)) throw invalid('the "ttlMs" must be a non-negative integer')
-  return { key, value, contentType, ttlMs, hasLease: lease !== undefined || ttlMs !== undefined }
+  const hasLease = lease !== undefined || ttlMs !== undefined
+  return { key, value, contentType: normalized(contentType), ttlMs, hasLease }
+}
+
+/** A content type is stored with one byte per character. */
+function normalized(contentType: string | undefined): string | undefined {
+  const stored = storedContentType(contentType)
+  return stored === '' ? undefined : Buffer.from(stored, 'latin1').toString('latin1')
 }

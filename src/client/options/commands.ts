@@ -109,7 +109,7 @@ export function conditionOf(options: WriteConditions): Condition {
  * Normalizes a content type as the HTTP API does, with '' for the default. The form type also counts as the default,
  * because curl sends it unless told otherwise.
  */
-function storedContentType(contentType: string | undefined): string {
+export function storedContentType(contentType: string | undefined): string {
   if (contentType === undefined || contentType === 'application/octet-stream') return ''
   return FORM.test(contentType) ? '' : contentType
 }
