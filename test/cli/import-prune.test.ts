@@ -2,7 +2,19 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { array, assert, asyncProperty, constantFrom, dictionary, integer, jsonValue, oneof, tuple } from 'fast-check'
+import {
+  array,
+  assert,
+  asyncProperty,
+  boolean,
+  constantFrom,
+  dictionary,
+  integer,
+  jsonValue,
+  oneof,
+  record,
+  tuple,
+} from 'fast-check'
 import pino from 'pino'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest'
 import { Client, ClientError } from '../../src/client/index.ts'
@@ -178,6 +190,7 @@ test.each([
   ['two objects', () => pruned(`${VALID}\n{"p/b":1}`), 2, 'invalid JSON'],
   ['nested JSON', () => pruned('{"p":{"a":1}}'), 2, '--nested'],
   ['colliding names', () => imported('{"p/a":1,"p":{"a":2}}', '--nested'), 2, 'both become the key "p/a"'],
+  ['--keep-object alone', () => pruned(VALID, '--keep-object', 'p'), 2, 'needs --nested'],
   ['a nested array', () => imported('[{}]', '--nested'), 2, 'needs a JSON object'],
   ['a key outside the prefix', () => pruned('{"p/a":1,"p":1}'), 2, 'p is outside --prune p/'],
   ['a filtered key', () => pruned('{"p/a":1,"p/b":1}', '--prefix', 'p/a'), 2, 'p/b would be skipped'],
@@ -336,40 +349,143 @@ test.each([
   })
 })
 
-const ANYTHING = { '~standard': { validate: (value) => ({ value }) } }
-const definitionsOf = (json) =>
-  json?.constructor === Object && Object.keys(json).length > 0
-    ? Object.fromEntries(Object.entries(json).map(([name, member]) => [name, definitionsOf(member)]))
-    : ANYTHING
-const objectsOf = (values) => dictionary(constantFrom('key', 'value', 'header', 'é "', ':'), values, { minKeys: 1 })
+const NESTED = ['--nested', '--from-prefix', '', '--to-prefix', 'p/']
+const keeping = (...paths) => paths.flatMap((path) => ['--keep-object', path])
 
-test('settings read back any object that --nested has imported', async () => {
-  const strings = constantFrom(
-    '',
-    '1.10',
-    'true',
-    'null',
-    '"a"',
-    ' 1',
-    '[1]',
-    'a\n',
-    'a\r\n',
-    '\ufeffa',
-    ']',
-    '{',
-    'yes',
+const schema = (isValid, preset) => ({
+  '~standard': { validate: (value = preset) => (isValid(value) ? { value } : { issues: [{ message: 'is wrong' }] }) },
+})
+const STRINGS = constantFrom('', '1.10', 'true', 'null', '"a"', ' 1', '[1]', 'a\n', 'a\r\n', '\ufeffa', ']', '{', 'yes')
+const NAMES = constantFrom('key', 'value', 'header', 'é "', ':', 'a/b')
+const MAPS = dictionary(NAMES, oneof(STRINGS, jsonValue({ maxDepth: 2 })), { maxKeys: 3 })
+
+/** `commits` generates a member of the file, the value that the application must see, and the objects to keep. */
+const setting = (definition, preset, values, { isWhole = false, inFile = (value) => value } = {}) => ({
+  definition,
+  preset,
+  commits: values.map((value) => ({ json: inFile(value), value, kept: isWhole ? [[]] : [] })),
+})
+const SETTINGS = constantFrom(
+  setting('text', 'text', STRINGS),
+  setting(7, 7, integer()),
+  setting(7, 7, integer(), { inFile: String }),
+  setting(true, true, boolean()),
+  setting(true, true, boolean(), { inFile: String }),
+  setting([], [], array(jsonValue({ maxDepth: 2 }), { maxLength: 3 })),
+  setting(
+    schema(() => true, 7),
+    7,
+    oneof(STRINGS, jsonValue({ maxDepth: 0 }), constantFrom({})),
+  ),
+  setting({}, {}, MAPS, { isWhole: true }),
+  setting(
+    schema((value) => typeof value.port === 'number', { port: 1 }),
+    { port: 1 },
+    record({ port: integer(), tls: MAPS }),
+    { isWhole: true },
+  ),
+)
+
+const mapValues = (object, map) =>
+  Object.fromEntries(Object.entries(object).map(([name, one]) => [name, map(one, name)]))
+
+/** A commit may omit any member of a group, and may keep the group in one key. */
+const group = (members) => ({
+  definition: mapValues(members, ({ definition }) => definition),
+  preset: mapValues(members, ({ preset }) => preset),
+  commits: tuple(
+    record(
+      mapValues(members, ({ commits }) => commits),
+      { requiredKeys: [] },
+    ),
+    boolean(),
+  ).map(([present, isKept]) => ({
+    json: mapValues(present, ({ json }) => json),
+    value: mapValues(members, ({ preset }, name) => (name in present ? present[name].value : preset)),
+    kept: Object.keys(present)
+      .flatMap((name) => present[name].kept.map((path) => [name].concat(path)))
+      .concat(isKept ? [[]] : []),
+  })),
+})
+const groups = (depth) =>
+  dictionary(NAMES, depth === 0 ? SETTINGS : oneof(SETTINGS, groups(depth - 1)), { minKeys: 1, maxKeys: 4 }).map(group)
+
+test('after each import of a nested file, running and new settings have its values', async () => {
+  const series = groups(2).chain(({ definition, commits }) => {
+    const files = commits.filter(({ json }) => Object.keys(json).length > 0)
+    return tuple(constantFrom(definition), array(files, { minLength: 2, maxLength: 4 }))
+  })
+  const property = asyncProperty(series, async ([definition, commits]) => {
+    await client.deleteRange({ prefix: '' })
+    const onProblem = vi.fn()
+    await using running = await client.settings('p/', definition, { onProblem })
+    for (const { json, value, kept } of commits) {
+      const flags = keeping(...kept.filter((path) => path.length > 0).map((path) => path.join('/')))
+      expect(await pruned(JSON.stringify(json, undefined, 2), ...NESTED, ...flags)).toMatchObject({ exitCode: 0 })
+      await running.refresh()
+      await using started = await client.settings('p/', definition, { onProblem })
+      expect([running.values, started.values]).toEqual(JSON.parse(JSON.stringify([value, value])))
+    }
+    expect(onProblem).not.toHaveBeenCalled()
+  })
+  await assert(property, { numRuns: 20 })
+})
+
+test('--keep-object stores only that object in one key, with the digits of its numbers', async () => {
+  const text = '{"mail":{"limits":{ "a": 1.10, "b":{"}":["8080"]} }},"limits":{"a":1}}'
+  expect(await imported(text, ...NESTED, ...keeping('mail/limits'))).toMatchObject({ exitCode: 0, stderr: '' })
+  expect(await content()).toEqual({ 'p/mail/limits': '{"a":1.10,"b":{"}":["8080"]}}', 'p/limits/a': '1' })
+})
+
+test.each([
+  '',
+  'mai',
+  'mail/',
+  'p/mail',
+  'mail/limits',
+  'mail/text',
+  'mail/list',
+  'mail/list/0',
+  'mail/none',
+  '__proto__',
+])('--keep-object rejects %j, which names no object', async (path) => {
+  const text = '{"mail":{"text":"{}","list":[{"a":1}],"none":null}}'
+  const { exitCode, stderr } = await imported(text, ...NESTED, ...keeping('mail', path))
+  expect([exitCode, stderr, await content()]).toEqual([2, expect.stringContaining(`"${path}" names no object`), {}])
+})
+
+test.each([[[]], [['--dry-run']], [['--prune', 'p/']], [['--prune', 'p/', '--dry-run', '--json']]])(
+  '--nested with %j warns about the stored objects that it splits',
+  async (flags) => {
+    await fill({
+      'p/mail/limits': '{"a":1}',
+      'p/a b': '{}',
+      'p/kept': '{"a":1}',
+      'p/list': '[]',
+      'p/emptied': '{"a":1}',
+    })
+    const object = { a: 2 }
+    const json = {
+      ...numbered(130, object),
+      mail: { limits: object },
+      'a b': object,
+      kept: object,
+      list: object,
+      emptied: {},
+    }
+    const { exitCode, stderr } = await imported(JSON.stringify(json), ...NESTED, ...keeping('kept'), ...flags)
+    expect([exitCode, /pass ([^"\n]*)/.exec(stderr)[1]]).toEqual([0, "--keep-object mail/limits --keep-object 'a b'"])
+  },
+)
+
+test('--nested names the strings that it quotes, without their values', async () => {
+  const text = '{"a":{"port":"8080","host":"h","list":["1"],"tls":{"key":"secret\\n"}},"skipped":"1"}'
+  const { stderr } = await imported(text, '--nested', '--from-prefix', 'a/', '--to-prefix', 'p/')
+  expect(stderr).toBe(
+    'warning: these strings are stored as JSON, in quotes: p/port, p/tls/key. Settings remove the quotes, but other readers see them\n',
   )
-  const leaves = oneof(strings, jsonValue({ maxDepth: 0 }), array(jsonValue({ maxDepth: 2 })), constantFrom({}, false))
-  const property = asyncProperty(
-    objectsOf(oneof(leaves, objectsOf(oneof(leaves, objectsOf(strings))))),
-    async (json) => {
-      const text = JSON.stringify(json, undefined, 2)
-      expect((await pruned(text, '--nested', '--from-prefix', '', '--to-prefix', 'p/')).exitCode).toBe(0)
-      await using settings = await client.settings('p/', definitionsOf(JSON.parse(text)))
-      expect(settings.values).toEqual(JSON.parse(text))
-    },
-  )
-  await assert(property, { numRuns: 25 })
+  expect(await content()).toMatchObject({ 'p/port': '"8080"', 'p/tls/key': '"secret\\n"' })
+  expect((await imported(JSON.stringify(numbered(60, '1')), '--nested')).stderr).toContain('p/k49 and 10 more.')
 })
 
 test('--nested keeps the digits of numbers, and stores ordinary strings without quotes', async () => {
@@ -402,6 +518,7 @@ test('needs permissions only for the prefix', async () => {
         exitCode: 0,
         stdout: expect.stringContaining('write: p/a\ndelete: p/old\n'),
       })
+      expect((await imported('{"p":{"a":1}}', '--nested', '--token-file', tokenFile, ...flags)).exitCode).toBe(0)
     }
   } finally {
     await admin.auth.change({ mode: 'off' })

@@ -51,6 +51,23 @@ test('text is parsed as the type of the default', async () => {
   expect(problems).toEqual([])
 })
 
+test('a quoted text loses its quotes only if the setting rejects it', async () => {
+  const any = schema((value = 0) => ({ value }))
+  const { settings, write, problems } = await open({
+    on: true,
+    port: 1,
+    name: '',
+    any,
+    mail: { on: true },
+    few: upTo(8, 4),
+  })
+  await write({ 'app/on': '"false"', 'app/port': '"8080"', 'app/name': '"8080"', 'app/any': '"false"' })
+  await write({ 'app/mail': '{"on":"false"}', 'app/few': '"9"' })
+  await write({ 'app/port': '""' })
+  expect(settings.values).toEqual({ on: false, port: 8080, name: '8080', any: 'false', mail: { on: false }, few: 4 })
+  expect(problems).toEqual([expect.stringContaining('app/few is invalid'), expect.stringContaining('app/port is not')])
+})
+
 test('deleting a key restores the default', async () => {
   const { settings, write, client, cluster } = await open({ timeout: 30 }, { prefix: 'app' })
   await write({ 'app/timeout': '45' })
@@ -380,6 +397,16 @@ describe('unknown keys', () => {
     await openAgain()
     await cluster.settled()
     expect(problems.slice(4)).toEqual([expect.stringMatching(/^ignoring unknown settings: app\/colour, .*app\/timout/)])
+  })
+
+  test('that are below a setting are ignored, and their report names --keep-object', async () => {
+    const { write, problems, settings } = await open({ mail: { limits: {} } })
+    await write({ 'app/mail/limits/north/day': '5', 'app/mail/other': '5' })
+    expect(settings.values).toEqual({ mail: { limits: {} } })
+    expect(problems).toEqual([
+      expect.stringMatching(/add --keep-object mail\/limits$/),
+      expect.stringMatching(/intended$/),
+    ])
   })
 
   test('produce one short report, which is not repeated after compaction', async () => {

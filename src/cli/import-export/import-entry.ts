@@ -16,6 +16,16 @@ export interface ImportedEntry {
 /** What cannot be detected from the content. */
 export interface InputFormat {
   readonly nested?: true
+  /** The paths of the nested objects that are stored in one key each. */
+  readonly keepObject?: readonly string[]
+}
+
+/** The members that `--nested` has converted, by their paths in the file. */
+export interface Flattening {
+  /** The objects that became prefixes. */
+  readonly split: readonly string[]
+  /** The strings that are stored as JSON. */
+  readonly quoted: readonly string[]
 }
 
 /** Parses chunks of input into entries. */
@@ -33,6 +43,7 @@ export interface InputEnd {
   readonly incompleteness?: string | undefined
   /** Set if the input is valid, but may not mean what its author intended. */
   readonly warning?: string | undefined
+  readonly flattening?: Flattening | undefined
 }
 
 /** The input is malformed. The message gives the position and the reason. */

@@ -44,7 +44,7 @@ Examples:
   quorate import all.jsonl
   quorate import all.jsonl --from-prefix config/ --to-prefix copy/
   quorate import shop.json --prune shop/ --dry-run    preview making shop/ equal to the file
-  quorate import config.json --nested --from-prefix '' --to-prefix shop/
+  quorate import config.json --nested --keep-object limits --from-prefix '' --to-prefix shop/
   etcdctl get --prefix '' -w json | quorate import -
   quorate import --from-etcd http://10.1.0.1:2379 --prefix shop/    follow a running etcd
 
@@ -79,6 +79,11 @@ export function registerImport(program: Command, io: DataIo): void {
     .option('--dry-run', 'report what would change, without changing it')
     .addOption(new Option('--diff', 'show the old and new values, which may be secrets').conflicts('fromEtcd'))
     .addOption(new Option('--nested', 'FILE is nested JSON, whose objects become prefixes').conflicts('fromEtcd'))
+    .option(
+      '--keep-object <PATH>',
+      'with --nested, store this object of FILE, such as mail/limits, in one key (repeatable)',
+      (path: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), path],
+    )
     .addOption(noteOption())
   withEtcdOptions(command)
   withCommonOptions(command, 'how long to wait for unavailable nodes', TRANSFER_TIMEOUT_MS)
@@ -87,6 +92,8 @@ export function registerImport(program: Command, io: DataIo): void {
       const { fromEtcd } = options
       if ((file === undefined) === (fromEtcd === undefined))
         command.error('error: specify either a FILE, - for standard input, or --from-etcd')
+      if (options.keepObject !== undefined && options.nested !== true)
+        command.error('error: --keep-object needs --nested')
       if (fromEtcd !== undefined) {
         const { importFromEtcd } = await import('../from-etcd/import-etcd.ts')
         await importFromEtcd(io, { ...options, fromEtcd })

@@ -5,7 +5,7 @@ import { InputError, type EntryReader, type ImportedEntry, type InputEnd, type I
 import { membersOf } from './import-json.ts'
 import { ENTRY_MEMBERS, JsonLinesReader } from './import-lines.ts'
 import { flatten } from './import-nested.ts'
-import { flatMembers, ObjectReader } from './import-object.ts'
+import { ObjectReader } from './import-object.ts'
 import { firstStatement, otherFormatOf, SUPPORTED_FORMATS } from './import-other-formats.ts'
 
 /** The number of bytes inspected to detect the format. It allows for whitespace added by an editor. */
@@ -77,7 +77,7 @@ const ETCD_MARK = /^(?:"header"\{|"kvs"\[)$/
  * Chooses the reader, or returns undefined if more input is needed. If `mustDecide` is set, the choice is based on
  * `head` alone.
  */
-function readerOf(head: string, mustDecide: boolean, { nested }: InputFormat): EntryReader | undefined {
+function readerOf(head: string, mustDecide: boolean, { nested, keepObject }: InputFormat): EntryReader | undefined {
   const first = head.trimStart()[0]
   if (first === undefined) return undefined
   // An array of entries continues with an object or ends, unlike the heading of a section.
@@ -89,7 +89,7 @@ function readerOf(head: string, mustDecide: boolean, { nested }: InputFormat): E
   }
   if (nested && first !== '{')
     throw new InputError('--nested needs a JSON object, which starts with { and has no comments')
-  if (nested) return new ObjectReader(flatten)
+  if (nested) return new ObjectReader((text) => flatten(text, keepObject))
   if (first === '[') return new ArrayReader()
   if (first !== '{') return new JsonLinesReader()
   const members = membersOf(head)
@@ -99,7 +99,7 @@ function readerOf(head: string, mustDecide: boolean, { nested }: InputFormat): E
     if (next.done === true) {
       if (!next.value && !mustDecide) return undefined
       if (isTrailer(seen)) return new JsonLinesReader()
-      return next.value || hasOwnName ? new ObjectReader(flatMembers) : new JsonLinesReader()
+      return next.value || hasOwnName ? new ObjectReader() : new JsonLinesReader()
     }
     const [name, token] = next.value
     if (ETCD_MARK.test(name + token)) return new EtcdReader()

@@ -1,6 +1,6 @@
 // Reads a JSON object whose members are keys and their values, such as {"shop/theme": "dark", "shop/port": 8080}.
 import { LONE_SURROGATE } from '../../client/entries/keys.ts'
-import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
+import { InputError, type EntryReader, type Flattening, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { JsonChunks, membersOf } from './import-json.ts'
 
 /** The size is limited because, unlike the other formats, this one is held in memory. */
@@ -8,14 +8,19 @@ const MEBIBYTES_MAX = 64
 
 type Members = Iterable<readonly [key: string, value: string]>
 
+export interface ObjectContent {
+  readonly members: Members
+  readonly flattening?: Flattening
+}
+
 export class ObjectReader implements EntryReader {
-  readonly #membersOf: (text: string) => Members
+  readonly #parse: (text: string) => ObjectContent
   readonly #json = new JsonChunks([], () => {})
   readonly #chunks: Buffer[] = []
   #bytes = 0
 
-  constructor(members: (text: string) => Members) {
-    this.#membersOf = members
+  constructor(parse = (text: string): ObjectContent => ({ members: flatMembers(text) })) {
+    this.#parse = parse
   }
 
   push(chunk: Buffer): readonly ImportedEntry[] {
@@ -29,14 +34,14 @@ export class ObjectReader implements EntryReader {
 
   end(): InputEnd {
     if (!this.#json.end()) throw new InputError('the JSON object is not closed')
-    const members = this.#membersOf(Buffer.concat(this.#chunks).toString('utf8'))
+    const { members, flattening } = this.#parse(Buffer.concat(this.#chunks).toString('utf8'))
     const entries = Array.from(members, ([key, value]) => entryOf(key, value))
-    return { entries, incompleteness: entries.length === 0 ? 'is empty' : undefined }
+    return { entries, flattening, incompleteness: entries.length === 0 ? 'is empty' : undefined }
   }
 }
 
 /** Numbers and booleans keep their spelling, because parsing would change 1.10 or a 64-bit id. */
-export function* flatMembers(text: string): Members {
+function* flatMembers(text: string): Members {
   for (const [name, token] of membersOf(text)) {
     if (token === '{' || token === '[' || token === 'null')
       throw new InputError(`the value of ${name} must be a string, a number or a boolean, unless you pass --nested`)

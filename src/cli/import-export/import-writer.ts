@@ -253,6 +253,12 @@ export const effectsOf = (
 export const inputName = ({ key }: ImportedEntry): KeyString =>
   keyFromBytes(typeof key === 'string' ? Buffer.from(key) : key)
 
+/** Returns the key in the store for a key of the input, or undefined if it is outside the prefix. */
+export function storedName(name: KeyString, prefix: WriteRules['prefix']): KeyString | undefined {
+  if (prefix === undefined) return name
+  return name.startsWith(prefix.from) ? prefix.to + name.slice(prefix.from.length) : undefined
+}
+
 interface SkippedEntry {
   readonly name: KeyString
   readonly reason: ImportSkipReason
@@ -261,12 +267,9 @@ interface SkippedEntry {
 
 /** Returns the write for an entry, or the reason why it is skipped whatever the store contains. */
 export function importItemOf(entry: ImportedEntry, { prefix, leaseTtlMs }: WriteRules): ImportItem | SkippedEntry {
-  let name = inputName(entry)
-  if (prefix !== undefined) {
-    if (!name.startsWith(prefix.from))
-      return { name, reason: 'outside-prefix', detail: 'it is outside --prefix or --from-prefix' }
-    name = prefix.to + name.slice(prefix.from.length)
-  }
+  const name = storedName(inputName(entry), prefix)
+  if (name === undefined)
+    return { name: inputName(entry), reason: 'outside-prefix', detail: 'it is outside --prefix or --from-prefix' }
   if (entry.damage !== undefined) return { name, reason: 'refused', detail: entry.damage }
   const ttlMs = entry.ttlMs ?? (entry.hasLease ? leaseTtlMs : undefined)
   if (entry.hasLease && ttlMs === undefined)

@@ -6,18 +6,19 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { TRANSFER_TIMEOUT_MS, type KeyOptions, type NoteCommandOptions } from '../shared/data-options.ts'
 import { ImportDiff } from './import-diff.ts'
-import { InputError, type ImportedEntry, type InputEnd } from './import-entry.ts'
+import { InputError, type ImportedEntry, type InputEnd, type InputFormat } from './import-entry.ts'
 import { OverlapFinder } from './import-overlap.ts'
 import { ImportPruner } from './import-prune.ts'
 import { ImportSource } from './import-source.ts'
 import { effectsOf, ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
+import { nestedWarnings } from './nested-warnings.ts'
 import type { PruneResult } from './prune-result.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal, warn, writeJson, usageError } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { argumentBytes, openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
 
-export interface ImportOptions extends KeyOptions, NoteCommandOptions {
+export interface ImportOptions extends KeyOptions, NoteCommandOptions, InputFormat {
   readonly ifAbsent?: true
   readonly prefix?: string
   readonly fromPrefix?: string
@@ -27,7 +28,6 @@ export interface ImportOptions extends KeyOptions, NoteCommandOptions {
   readonly prune?: string
   readonly dryRun?: true
   readonly diff?: true
-  readonly nested?: true
 }
 
 export const importFile = (io: DataIo, file: string, options: ImportOptions): Promise<void> =>
@@ -65,11 +65,13 @@ async function run(
     const total = await (pruner?.prepare(source) ?? source.check(options.incomplete === true))
     if (pruner !== undefined && options.json !== true) await announce(io, pruner.result, options)
     const overlap = new OverlapFinder()
-    const { incompleteness: lack, warning } = await copy(io, source, total, writer, (entries) => {
+    const end = await copy(io, source, total, writer, (entries) => {
       overlap.add(entries, rules.prefix?.from)
       return pruner?.select(entries) ?? entries
     })
-    for (const text of [warning, overlap.warning]) if (text !== undefined) await warn(io, options, text)
+    const { incompleteness: lack, warning, flattening } = end
+    const nested = flattening === undefined ? [] : await nestedWarnings(client, rules, flattening, pruned)
+    for (const text of [warning, overlap.warning, ...nested]) if (text !== undefined) await warn(io, options, text)
     if (pruner === undefined) return await report(io, writer, diff, options, lack && `${source.name} ${lack}`)
     pruner.result.equal += writer.equal
     await pruner.apply()

@@ -220,6 +220,12 @@ function candidatesOf(marked: string): readonly unknown[] {
   return readings.filter((reading) => reading !== undefined)
 }
 
+/** Adds the interpretations of a JSON string's contents, such as 8080 for `"8080"`. They are tried last. */
+function withUnquoted(candidates: readonly unknown[]): readonly unknown[] {
+  const [first] = candidates
+  return typeof first === 'string' ? [...new Set([...candidates, ...candidatesOf(first)])] : candidates
+}
+
 export interface ParsedSetting {
   /** Undefined if the default is in use. */
   readonly candidate: unknown
@@ -241,7 +247,7 @@ export async function parseSetting(
   setting: SettingDefinition,
   stored: Pick<StoredSetting, 'candidates' | 'ownText'> | undefined,
 ): Promise<Parsed> {
-  const found = await firstValid(setting, stored?.candidates ?? [undefined])
+  const found = await firstValid(setting, stored === undefined ? [undefined] : withUnquoted(stored.candidates))
   if (stored === undefined || 'problem' in found) return found
   const text = stored.ownText()
   const original = trimEditorArtifacts(text)

@@ -16,8 +16,10 @@ export class UnknownSettings {
   /** The value of `#seen` before the current listing. */
   #seenEarlier = new Map<string, readonly string[]>()
   #unreported: string[] = []
+  readonly #prefix: string
 
   constructor(group: SettingGroup, prefix: string) {
+    this.#prefix = prefix
     this.#index(group, prefix)
   }
 
@@ -56,7 +58,16 @@ export class UnknownSettings {
     const listed = names.slice(0, NAMES_MAX).map((name) => name + this.#suggestion(name))
     const rest = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
     const subject = names.length === 1 ? 'an unknown setting' : 'unknown settings'
-    return `ignoring ${subject}: ${listed.join(', ')}${rest}; set ignoreUnknownKeys if this is intended`
+    return `ignoring ${subject}: ${listed.join(', ')}${rest}; set ignoreUnknownKeys if this is intended${this.#splitAdvice(names)}`
+  }
+
+  /** Keys below a setting usually come from an import that has split its object. */
+  #splitAdvice(names: readonly string[]): string {
+    const flags = [...this.#known]
+      .filter(([key, group]) => group === undefined && names.some((name) => name.startsWith(`${key}/`)))
+      .map(([key]) => `--keep-object ${key.slice(this.#prefix.length)}`)
+    if (flags.length === 0) return ''
+    return `. A setting does not read the keys below it; if import --nested wrote them, add ${flags.join(' ')}`
   }
 
   #suggestion(name: string): string {
