@@ -134,6 +134,7 @@ function frozen<T>(json: T): T {
 export interface StoredSetting {
   readonly key: string
   readonly revision: number
+  readonly version: number
   /** The account or client that wrote it, if known. */
   readonly by: string | undefined
   /** The value of the key, which may hold a whole group. Undefined if it is not valid UTF-8. */
@@ -158,7 +159,7 @@ export function storedSetting(
     const candidates = candidatesWithin(text, within)
     if (candidates === undefined) continue
     const ownText = (): string => (depth === 0 ? text! : memberText(text!, within, candidates[0]))
-    latest = { key, revision: entry.revision, by: entry.modifiedBy, text, candidates, ownText }
+    latest = { key, revision: entry.revision, version: entry.version, by: entry.modifiedBy, text, candidates, ownText }
   }
   return latest
 }

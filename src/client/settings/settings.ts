@@ -372,18 +372,14 @@ export class Settings<D extends object> implements AsyncDisposable {
    * current value, then to the default.
    */
   async #lastValid(setting: SettingDefinition, invalid: StoredSetting | undefined): Promise<Substitute | undefined> {
-    const { signal } = this.#supervisor
     let stored = invalid
     for (let steps = 0; steps < LOOK_BACK_MAX && stored !== undefined && stored.revision > 1; steps++) {
       const revision = stored.revision - 1
-      const options = { timeoutMs: this.#options.timeoutMs, signal }
-      const reads = setting.keys.map((key) => this.#core.run(getRequest(key, { revision }), options))
-      const earlier = await Promise.all(reads).catch((error: unknown) => {
-        if (error instanceof ClientError && !error.retryable) return undefined
-        throw error
-      })
-      if (earlier === undefined) break
-      stored = storedSetting(setting, new Map(earlier.flatMap((entry) => (entry ? [[entry.keyText, entry]] : []))))
+      const { entries, unknown } = await this.#readAt(setting.keys, revision)
+      // If the overwritten value is lost, another key could only have an outdated one.
+      if (unknown.has(stored.key) && stored.version > 1) break
+      stored = storedSetting(setting, entries)
+      if (stored === undefined && unknown.size > 0) break
       const found = await parseSetting(setting, stored)
       if ('value' in found) return { ...found, storedAt: revision }
     }
@@ -391,6 +387,29 @@ export class Settings<D extends object> implements AsyncDisposable {
     if (known !== undefined) return this.#asSubstitute(known)
     const fallback = await parseSetting(setting, undefined)
     return 'value' in fallback ? { ...fallback, storedAt: NEVER } : undefined
+  }
+
+  /**
+   * `unknown` has the keys that cannot be read at that revision. Beyond the full history, that includes the keys that
+   * did not exist, so it must not hide the retained versions of the others.
+   */
+  async #readAt(
+    keys: readonly string[],
+    revision: number,
+  ): Promise<{ entries: Map<string, Entry>; unknown: Set<string> }> {
+    const options = { timeoutMs: this.#options.timeoutMs, signal: this.#supervisor.signal }
+    const [entries, unknown] = [new Map<string, Entry>(), new Set<string>()]
+    const read = async (key: string): Promise<void> => {
+      try {
+        const entry = await this.#core.run(getRequest(key, { revision }), options)
+        if (entry !== undefined) entries.set(key, entry)
+      } catch (error) {
+        if (!(error instanceof ClientError) || error.retryable) throw error
+        unknown.add(key)
+      }
+    }
+    await Promise.all(keys.map(read))
+    return { entries, unknown }
   }
 
   #asSubstitute(known: State | undefined): Substitute | undefined {
