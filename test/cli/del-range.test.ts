@@ -87,7 +87,8 @@ test.each([
 test.each(['get', 'del'])('%s of a missing key that looks like a prefix suggests --prefix', async (command) => {
   await fill(1)
   const stderrFor = async (key) => (await run([command, key, '--endpoints', cluster.endpoints.join(',')])).stderr
-  for (const key of ['many/', 'many/*']) expect(await stderrFor(key)).toContain(`quorate ${command} --prefix many/\n`)
+  for (const key of ['many/', 'many/*'])
+    expect(await stderrFor(key)).toContain(`quorate ${command} --prefix many/ --endpoints `)
   for (const key of ['many', '*']) expect(await stderrFor(key)).not.toContain('--prefix')
   expect(await cluster.node.keys()).toHaveLength(2)
 })

@@ -51,7 +51,9 @@ describe('member list', () => {
       'NAME  ROLE  ADDRESS  LAG  ALIVE  NOTE',
       'n1  leader  127.0.0.1:7701  0  yes  -',
       'n2  voter  127.0.0.1:7711  0  yes  -',
-      'n3  voter  127.0.0.1:7721  700  no  start it; if it is lost: quorate member replace n3 --by n5',
+      expect.stringContaining(
+        'n3  voter  127.0.0.1:7721  700  no  start it; if it is lost: quorate member replace n3 --by n5 --endpoints ',
+      ),
       'n4  learner  127.0.0.1:7731  0  yes  it lacks 7 entries',
       'n5  standby  127.0.0.1:7741  0  yes  it is a standby by order',
       'n6  voter  127.0.0.1:7751  700  no  n7 takes its place',

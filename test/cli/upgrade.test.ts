@@ -67,14 +67,14 @@ describe('upgrade status', () => {
       [NEW, NEW, AWAY],
       1,
       /Some members/,
-      ['ready', 'ready', 'start it; if it is permanently lost: quorate upgrade finish --without n3'],
+      ['ready', 'ready', expect.stringContaining('permanently lost: quorate upgrade finish --without n3 --endpoints ')],
     ],
     [
       'when it can be finished',
       1,
       [NEW, NEW, NEW],
       0,
-      /To enable it, run: quorate upgrade finish\n/,
+      /To enable it, run: quorate upgrade finish --endpoints \S+\n/,
       ['ready', 'ready', 'ready'],
     ],
     [

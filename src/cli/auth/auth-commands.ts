@@ -2,9 +2,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import { AUTH_NAME, AUTH_NAME_LENGTH_MAX } from '../../api/json/accounts.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { flagOf, milliseconds, withCommonOptions, type CommonOptions } from '../shared/data-options.ts'
-import { shellQuote } from '../../platform/shell.ts'
-import { isPemPath } from '../../tls/pem.ts'
+import { milliseconds, withCommonOptions, type CommonOptions } from '../shared/data-options.ts'
 import type { AccountOptions, RoleOptions, TokenOptions } from './auth.ts'
 import type { RescueOptions } from './rescue.ts'
 
@@ -181,9 +179,9 @@ function registerRole(auth: Command, io: DataIo): void {
       .option('--remove', 'remove the role'),
   )
     .addHelpText('after', ROLE_HELP)
-    .action(async (role: string, options: RoleOptions, command: Command) => {
+    .action(async (role: string, options: RoleOptions) => {
       const { setRole } = await import('./auth.ts')
-      await setRole(io, role, options, connectionFlags(command))
+      await setRole(io, role, options)
     })
 }
 
@@ -198,9 +196,9 @@ function registerAccount(auth: Command, io: DataIo): void {
       .option('--remove', 'remove the account and its tokens'),
   )
     .addHelpText('after', ACCOUNT_HELP)
-    .action(async (account: string, roles: string[], options: AccountOptions, command: Command) => {
+    .action(async (account: string, roles: string[], options: AccountOptions) => {
       const { setAccount } = await import('./auth.ts')
-      await setAccount(io, account, roles, options, connectionFlags(command))
+      await setAccount(io, account, roles, options)
     })
 }
 
@@ -230,15 +228,6 @@ function registerTokens(auth: Command, io: DataIo): void {
       await change(io, { revoke: ids }, `revoked: ${ids.join(' ')}`, options)
     })
 }
-
-/** Repeats the connection flags that the user has typed, except for PEM text, which may be a private key. */
-const connectionFlags = (command: Command): string[] =>
-  ['endpoints', 'store', 'ca', 'cert', 'key', 'tokenFile']
-    .filter((option) => command.getOptionValueSource(option) === 'cli')
-    .map((option) => {
-      const value = String(command.getOptionValue(option))
-      return `${flagOf(option)} ${isPemPath(value) ? shellQuote(value) : 'FILE'}`
-    })
 
 const OUTPUT = ['--output <FILE>', 'write the token to this new file, readable only by you (default: stdout)'] as const
 

@@ -22,6 +22,7 @@ import { applyToAll } from './all-shards.ts'
 import { removedFromAccount, removedFromRole } from './removals.ts'
 import { backUpToken, restoreToken } from './token-backup.ts'
 import { deliverToken, isEmptyFile, tokenPathOf, type TokenDestination } from './token-output.ts'
+import { suggestedCommand } from '../shared/suggested-command.ts'
 
 export interface TokenOptions extends CommonOptions {
   readonly output?: string
@@ -59,8 +60,11 @@ export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
     const { client, signal } = context
     const { file } = io.stdout
     const isAtRisk = tokenPathOf(options) === undefined && file !== undefined && isEmptyFile(file)
-    const flags = isMain(options) ? '' : ` --store ${options.store} --token-file ${tokenPathOf(options) ?? 'FILE'}`
-    const advice = `requests without a token are allowed until you run "quorate auth mode enforce${flags}"`
+    const advice = (): string => {
+      const tokenFile = tokenPathOf(options) ?? (isMain(options) ? undefined : 'FILE')
+      const enforce = suggestedCommand({ ...options, tokenFile }, ['auth', 'mode', 'enforce'])
+      return `requests without a token are allowed until you run "${enforce}"`
+    }
     const warnOf = (what: string) => (error: unknown) => warn(io, options, `${what}: ${messageOf(error)}`)
     try {
       const { issued, exitCode } = await issueToken(io, options, advice, () =>
@@ -78,12 +82,16 @@ export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
     }
   })
 
+const KEEP_SAFE = 'store the token safely; it cannot be retrieved again'
+
 export const createToken = (io: DataIo, account: string, options: TokenOptions): Promise<void> =>
   runOnShards(io, options, async (context) => {
     const { client, signal } = context
-    const advice = 'store the token safely; it cannot be retrieved again'
-    const { issued, exitCode } = await issueToken(io, options, advice, () =>
-      client.auth.createToken(account, { ...tokenOptions(options), signal }),
+    const { issued, exitCode } = await issueToken(
+      io,
+      options,
+      () => KEEP_SAFE,
+      () => client.auth.createToken(account, { ...tokenOptions(options), signal }),
     )
     const remedy = `run quorate auth revoke ${issued.id} --store ${options.store}, and create another token`
     await shareToken(context, issued, options, remedy, ({ auth }, same) => auth.createToken(account, same))
@@ -107,17 +115,17 @@ const tokenOptions = ({ ttl, note }: TokenOptions): { ttlMs?: number; note?: str
   ...(note === undefined ? {} : { note }),
 })
 
-/** Creates a token and writes it to a new file or to stdout. */
+/** Creates a token and writes it to a new file or to stdout. `advice` is called once that file exists. */
 export async function issueToken(
   io: DataIo,
   options: TokenDestination,
-  advice: string,
+  advice: () => string,
   create: () => Promise<NewToken>,
 ): Promise<{ readonly issued: NewToken; readonly exitCode: number }> {
   const { created: issued, exitCode } = await deliverToken(io, options, create)
   const location = tokenPathOf(options) === undefined ? '' : `, in ${options.output}`
   if (options.json !== true && exitCode === EXIT.ok)
-    await write(io.stderr, `created a token for ${issued.account} with id ${issued.id}${location}\nhint: ${advice}\n`)
+    await write(io.stderr, `created a token for ${issued.account} with id ${issued.id}${location}\nhint: ${advice()}\n`)
   return { issued, exitCode }
 }
 
@@ -155,13 +163,7 @@ export const change = (
     return EXIT.ok
   })
 
-/** `connection` holds the flags that a suggested command needs to reach the same store. */
-export async function setRole(
-  io: DataIo,
-  name: string,
-  options: RoleOptions,
-  connection: readonly string[],
-): Promise<void> {
+export async function setRole(io: DataIo, name: string, options: RoleOptions): Promise<void> {
   const { remove, cluster = [] } = options
   const grants = (['read', 'write', 'lock'] as const).flatMap((permission) =>
     (options[permission] ?? []).map((text) => grantOf(text, permission)),
@@ -174,7 +176,7 @@ export async function setRole(
     { roles: { [name]: role } },
     remove === true ? `${name} removed` : `${name} set`,
     options,
-    (before) => removedFromRole(before, name, role, connection),
+    (before) => removedFromRole(before, name, role, options),
   )
 }
 
@@ -189,13 +191,12 @@ export async function setAccount(
   name: string,
   roles: readonly string[],
   options: AccountOptions,
-  connection: readonly string[],
 ): Promise<void> {
   const { remove } = options
   const account = remove === true ? null : { roles }
   const has = roles.length === 0 ? `${name} has no role` : `${name} has ${roles.join(' and ')}`
   await change(io, { accounts: { [name]: account } }, remove === true ? `${name} removed` : has, options, (before) =>
-    removedFromAccount(before, name, account?.roles ?? null, connection),
+    removedFromAccount(before, name, account?.roles ?? null, options),
   )
 }
 

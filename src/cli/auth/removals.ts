@@ -2,15 +2,17 @@
 import type { Grant, Permissions, Role } from '../../client/index.ts'
 import { printable } from '../shared/output.ts'
 import { shellQuote } from '../../platform/shell.ts'
+import { suggestedCommand, type ConnectionFlags } from '../shared/suggested-command.ts'
 
 /** The command keeps what the change has added. */
-const restoreWith = (words: readonly string[]): string => `To restore access, run: quorate auth ${words.join(' ')}`
+const restoreWith = (connection: ConnectionFlags, words: readonly string[]): string =>
+  `To restore access, run: ${suggestedCommand(connection, ['auth', ...words])}`
 
 export function removedFromRole(
   { roles }: Permissions,
   name: string,
   role: Role | null,
-  connection: readonly string[],
+  connection: ConnectionFlags,
 ): string | undefined {
   const before = roles.find((each) => each.name === name)
   if (before === undefined) return undefined
@@ -20,11 +22,11 @@ export function removedFromRole(
     .filter((grant) => !after.grants.some((other) => covers(other, grant)))
   const removed = flagsOf({ grants, cluster: before.cluster.filter((each) => !after.cluster.includes(each)) })
   if (removed.length === 0) return undefined
-  const restore = restoreWith(['role', name, ...flagsOf(after), ...removed, ...connection])
+  const restore = restoreWith(connection, ['role', name, ...flagsOf(after), ...removed])
   // The command would read such a prefix as one key, and an escaped character as other text.
   const isExact = printable(restore) === restore && !grants.some(({ prefix = '' }) => /.=$/.test(prefix))
   const remedy = isExact ? restore : `To restore these grants, use POST /v1/auth: ${JSON.stringify(grants)}`
-  return `removed from the role ${name}: ${removed.join(' ')}. ${remedy}`
+  return `removed from the role ${name}: ${removed.map(shellQuote).join(' ')}. ${remedy}`
 }
 
 const covers = (outer: Grant, inner: Grant): boolean =>
@@ -32,8 +34,8 @@ const covers = (outer: Grant, inner: Grant): boolean =>
   (outer.prefix === undefined ? outer.key === inner.key : (inner.key ?? inner.prefix!).startsWith(outer.prefix))
 
 const flagsOf = ({ grants, cluster }: Role): string[] => [
-  ...grants.flatMap(({ key, prefix, allow }) => allow.map((each) => `--${each} ${shellQuote(prefix ?? `${key}=`)}`)),
-  ...cluster.map((each) => `--cluster ${each}`),
+  ...grants.flatMap(({ key, prefix, allow }) => allow.flatMap((each) => [`--${each}`, prefix ?? `${key}=`])),
+  ...cluster.flatMap((each) => ['--cluster', each]),
 ]
 
 /** `roles` is null if the account itself was removed. */
@@ -41,7 +43,7 @@ export function removedFromAccount(
   { accounts, tokens }: Permissions,
   name: string,
   roles: readonly string[] | null,
-  connection: readonly string[],
+  connection: ConnectionFlags,
 ): string | undefined {
   const removed = accounts.find((each) => each.name === name)?.roles.filter((role) => !roles?.includes(role)) ?? []
   const revoked = roles === null ? tokens.filter(({ account }) => account === name) : []
@@ -50,6 +52,6 @@ export function removedFromAccount(
     ...revoked.map(({ id }) => `the token ${id} (permanently)`),
   ]
   if (all.length === 0) return undefined
-  const restore = restoreWith(['account', name, ...(roles ?? []), ...removed, ...connection])
+  const restore = restoreWith(connection, ['account', name, ...(roles ?? []), ...removed])
   return `removed from the account ${name}: ${all.join(', ')}. ${restore}`
 }

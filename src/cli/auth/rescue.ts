@@ -13,6 +13,8 @@ import { CommandFailure, EXIT } from '../shared/output.ts'
 import { runCommand, type CommandContext, type SelectedStore } from '../shared/run-command.ts'
 import { applyToAll } from './all-shards.ts'
 import { issueToken } from './auth.ts'
+import { tokenPathOf } from './token-output.ts'
+import { suggestedCommand } from '../shared/suggested-command.ts'
 
 const TIMEOUT_MS = 10_000
 
@@ -43,7 +45,10 @@ async function run({ io, shards }: CommandContext, options: RescueOptions): Prom
     const { exitCode } = await issueToken(
       io,
       options,
-      'review "quorate auth list" and revoke any token that may be compromised',
+      () => {
+        const list = suggestedCommand({ ...options, tokenFile: tokenPathOf(options) ?? 'FILE' }, ['auth', 'list'])
+        return `review "${list}" and revoke any token that may be compromised`
+      },
       async () => {
         await register(shards[0]!)
         return { token, id, account: 'admin', expiresInMs: null }

@@ -16,11 +16,12 @@ import { isNullDevice } from '../../platform/descriptors.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { isStdout } from '../shared/files.ts'
 import { CommandFailure, EXIT, warn, writeJson } from '../shared/output.ts'
+import { withConnection, type ConnectionFlags } from '../shared/suggested-command.ts'
 
 /** Disk space that is reserved in advance; enough for any token. */
 const RESERVED_BYTES = 256
 
-export interface TokenDestination {
+export interface TokenDestination extends ConnectionFlags {
   readonly output?: string
   readonly json?: true
 }
@@ -79,7 +80,7 @@ async function printSecret(io: DataIo, options: TokenDestination, line: string):
     problem = `other users may be able to read the token's file (${messageOf(error)}); run chmod 600 on it`
   }
   if (!(await write(io.stdout, `${line}\n`))) throw new Error('standard output is closed')
-  if (problem !== undefined) await warn(io, options, problem)
+  if (problem !== undefined) await warn(io, options, withConnection(options, problem))
 }
 
 /** A new file that only its owner can read. It never replaces an existing file, and follows no symbolic link. */

@@ -24,6 +24,8 @@ import { tableText } from '../shared/table.ts'
 import { contentsOf, type ArchivedCluster, type ClusterContents } from './archive-contents.ts'
 import { planWhenSettled } from './base-in-progress.ts'
 import { parseTimestamp } from './parse-timestamp.ts'
+import { suggestedCommand } from '../shared/suggested-command.ts'
+import { withoutSecrets } from '../../lib/secrets.ts'
 
 export interface ArchiveCommandOptions {
   readonly keyFile?: string | readonly string[]
@@ -194,7 +196,7 @@ export async function planArchiveRestore(
     throw new CommandFailure(
       'SEVERAL_CLUSTERS',
       EXIT.usage,
-      `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "quorate backup list ${source}${store === MAIN_STORE ? '' : ` --store ${store}`}")`,
+      `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "${listCommand(source, options)}")`,
     )
   const onDamage = ({ message }: Error): void =>
     void warn(io, options, `${message}. Using an earlier backup and the log that follows it`)
@@ -233,4 +235,14 @@ function parseRestoreTarget({ at, revision, acceptLoss }: RestoreTargetOptions):
   if (goal.revision !== undefined && !(Number.isSafeInteger(goal.revision) && goal.revision > 0))
     throw new CommandFailure('BAD_REVISION', EXIT.usage, `--revision must be a positive integer, not ${revision}`)
   return goal
+}
+
+function listCommand(source: string, { store, backupRegion, backupEndpoint }: ArchiveCommandOptions): string {
+  const region = backupRegion === undefined ? [] : ['--backup-region', backupRegion]
+  const endpoint = backupEndpoint === undefined ? [] : ['--backup-endpoint', withoutSecrets(backupEndpoint)]
+  return suggestedCommand(
+    {},
+    ['backup', 'list', source, ...region, ...endpoint],
+    store === MAIN_STORE ? undefined : store,
+  )
 }

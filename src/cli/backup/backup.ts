@@ -29,6 +29,7 @@ import {
 } from '../shared/output.ts'
 import { withProgress, ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
+import { shownFile, suggestedCommand } from '../shared/suggested-command.ts'
 
 export interface BackupOptions extends CommonOptions, ArchiveCommandOptions {
   readonly storeTokens?: string
@@ -40,7 +41,10 @@ interface SavedBackup {
   readonly preamble: Preamble
 }
 
-const ALL_STORES = 'To save every store, run quorate backup DIRECTORY --all-stores'
+function allStoresAdvice(options: BackupOptions): string {
+  const key = [options.keyFile ?? []].flat().flatMap((file) => ['--key-file', shownFile(file)!])
+  return `To save every store, run ${suggestedCommand(options, ['backup', 'DIRECTORY', '--all-stores', ...key])}`
+}
 
 /** `target` is a file, a directory, a bucket, or `-` for standard output. */
 export const backup = (io: DataIo, target: string, options: BackupOptions): Promise<void> =>
@@ -49,7 +53,7 @@ export const backup = (io: DataIo, target: string, options: BackupOptions): Prom
     try {
       const chunks = client.backup({ ...(options.timeout && { timeoutMs: options.timeout }), signal })
       const saved = await saveTo(io, target, options, chunks)
-      const omitted = await warnOfOmittedStores(context, options, ALL_STORES)
+      const omitted = await warnOfOmittedStores(context, options, allStoresAdvice(options))
       if (saved !== undefined) await reportSaved(io, options, saved, omitted)
       return EXIT.ok
     } catch (error) {
@@ -178,7 +182,7 @@ export const logDestination = (io: DataIo) => ({
 export async function reportFileError(io: DataIo, error: unknown, isJson: boolean): Promise<void> {
   const failure = toCommandFailure(error)
   if (!(failure instanceof CommandFailure)) throw failure
-  await reportError(io, failure, isJson)
+  await reportError(io, failure, isJson, failure.hint)
   io.exitWith(failure.exitCode)
 }
 

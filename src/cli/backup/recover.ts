@@ -1,7 +1,7 @@
 // `quorate recover`: after a permanent loss of quorum, compares the surviving data directories and prints the command
 // that restores the most recent usable one.
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
-import { shellQuote } from '../../platform/shell.ts'
+import { suggestedCommand } from '../shared/suggested-command.ts'
 import { createLogger } from '../../server/observability/logger.ts'
 import { asMachines, checkMembersUnreachable } from '../../restore/lost-members.ts'
 import { storeOfDirectory } from '../../restore/store-sources.ts'
@@ -151,12 +151,13 @@ function restoreCommand({ path, name, members, distrusted }: SurvivorState, stor
     .map((member) => member.name)
     .join(',')
   const machine = machineOfMember(store, name)
-  const source = shellQuote(path.startsWith('-') ? `./${path}` : path)
+  const source = path.startsWith('-') ? `./${path}` : path
   const destination =
     store === MAIN_STORE
-      ? `--data-dir NEW --name ${name} --peer-advertise ${shellQuote(peer)}`
-      : `--store ${store} --data-dir DATA_DIR_OF_${machine} --name ${machine}`
-  return `quorate restore ${source} ${destination} --dead ${dead} --accept-loss${distrusted === undefined ? '' : ' --accept-distrusted'}`
+      ? ['--data-dir', 'NEW', '--name', name, '--peer-advertise', peer]
+      : ['--store', store, '--data-dir', `DATA_DIR_OF_${machine}`, '--name', machine]
+  const accept = ['--accept-loss', ...(distrusted === undefined ? [] : ['--accept-distrusted'])]
+  return suggestedCommand({}, ['restore', source, ...destination, '--dead', dead, ...accept])
 }
 
 const recoveryAdvice = ({ name, path, distrusted }: SurvivorState, command: string, latest: string): string =>

@@ -77,7 +77,11 @@ export async function restoreStore<T extends RestoreResult>(
 /** Resolves with the store's id. Rejects unless the cluster at --endpoints has the store and the machine. */
 export async function checkRestorable(context: CommandContext, { store, name }: StoreRestoreTarget): Promise<string> {
   const { stores, machines } = await listOfMain(context)
-  const [first] = named(stores, store, `there is no store ${store} to replace; create it with quorate store create`)
+  const [first] = named(
+    stores,
+    store,
+    `there is no store ${store} to replace; create it with quorate store create ${store}`,
+  )
   if (first!.name !== store) {
     const message = `${store} is a set of shards; restore them one at a time, as in --store ${first!.name}`
     throw usageError(message)

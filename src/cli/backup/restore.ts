@@ -32,6 +32,7 @@ import { rejectStream } from '../shared/files.ts'
 import { CommandFailure, EXIT, printable, warn, writeJson } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { HINTS } from '../stores/stores.ts'
+import { suggestedCommand } from '../shared/suggested-command.ts'
 
 /** `reached` is set only for scheduled backups, and `id` only for a store other than `main`. */
 type RestoreSummary = RestoreResult & Partial<ArchiveRestoreResult> & { readonly id?: string }
@@ -256,12 +257,13 @@ function nextSteps(options: RestoreOptions, { stores, id }: RestoreSummary): str
   const { name, peerAdvertise, wait } = options
   const store = targetStore(options)
   if (wait === true) return ''
+  const main = { ...options, store: MAIN_STORE }
   if (store !== MAIN_STORE)
     return (
       `The restore takes effect within seconds if ${name} is running, and otherwise when it starts. Until then, writes go to the old store and are discarded.\n` +
       `It is rejected if ${store} is restored again or dropped before then.\n` +
       `If ${name} did not host ${store}, it takes the place of one of its machines.\n` +
-      `It is complete when "quorate store list --json" shows ${store} as healthy with the id ${id}. If the cluster has no store ${store}, create it with "quorate store create"\n`
+      `It is complete when "${suggestedCommand(main, ['store', 'list', '--json'])}" shows ${store} as healthy with the id ${id}. If the cluster has no store ${store}, create it with "${suggestedCommand(main, ['store', 'create', store])}"\n`
     )
   const start = `Start ${name} with this --data-dir. Start the other nodes with empty directories and --join ${peerAdvertise}\n`
   if (stores.length === 0) return start
@@ -297,6 +299,6 @@ async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSumma
     await write(
       io.stderr,
       `warning: the restored state has ${tokens} valid ${tokens === 1 ? 'token' : 'tokens'}, and any later revocations are lost. ` +
-        `Review the tokens with "quorate auth list${store === MAIN_STORE ? '' : ` --store ${store}`}", or restore with --admin-token-file to revoke all of them\n`,
+        `Review the tokens with "${suggestedCommand({ ...options, store: MAIN_STORE }, ['auth', 'list'], store)}", or restore with --admin-token-file to revoke all of them\n`,
     )
 }

@@ -7,6 +7,7 @@ import { EXIT, writeJson } from '../shared/output.ts'
 import { isMain, runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { sizeText } from './status.ts'
+import { suggestedCommand, withConnection } from '../shared/suggested-command.ts'
 
 const HEAD = ['NAME', 'ROLE', 'ADDRESS', 'LAG', 'ALIVE', 'NOTE']
 
@@ -23,11 +24,12 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
       member.peer,
       member.lagEntries,
       member.reachable,
-      transferNote(member) ?? (isMain(options) ? memberNote(member, cluster) : storeMemberNote(member, options.store!)),
+      transferNote(member) ??
+        (isMain(options) ? memberNote(member, cluster, options) : storeMemberNote(member, options.store!)),
     ])
     await write(io.stdout, `${summary(cluster)}\n\n${tableText(HEAD, rows)}`)
-    if (cluster.change !== undefined) await write(io.stderr, `note: ${cluster.change}\n`)
-    if (cluster.difference !== null) await write(io.stderr, `warning: ${cluster.difference}\n`)
+    if (cluster.change !== undefined) await write(io.stderr, `note: ${withConnection(options, cluster.change)}\n`)
+    if (cluster.difference !== null) await write(io.stderr, `warning: ${withConnection(options, cluster.difference)}\n`)
     return EXIT.ok
   })
 
@@ -53,7 +55,7 @@ export const changeMembership = (
     const done = known.length === 0 ? 'nothing to do' : `${known.join(' and ')} ${DONE[action]}`
     await write(io.stdout, `${done}: ${toleranceText(response)}\n`)
     const standby = members.find((member) => member.standby === true && !names.includes(member.name))
-    await warnIfNoTolerance(io, response, standby?.name)
+    await warnIfNoTolerance(io, response, standby?.name, options)
     return EXIT.ok
   })
 
@@ -81,13 +83,14 @@ async function warnIfNoTolerance(
   io: DataIo,
   { voters, tolerance }: MembersAnswer,
   standby: string | undefined,
+  options: CommonOptions,
 ): Promise<void> {
   if (tolerance > 0) return
   const what = voters === 1 ? 'the only voter' : 'one more voter'
   const hint =
     standby === undefined || voters % 2 === 1
-      ? 'add a member with "quorate member add NAME"'
-      : `the standby ${standby} is promoted automatically unless it was demoted; see "quorate member list"`
+      ? `add a member with "${suggestedCommand(options, ['member', 'add', 'NAME'])}"`
+      : `the standby ${standby} is promoted automatically unless it was demoted; see "${suggestedCommand(options, ['member', 'list'])}"`
   await write(io.stderr, `warning: if ${what} fails, writes are unavailable until it returns\nhint: ${hint}\n`)
 }
 
@@ -118,8 +121,13 @@ const storeMemberNote = ({ name, reachable, waitsFor }: MemberStatus, store: str
   reachable === false ? `check the machine ${machineOfMember(store, name)}` : waitsFor
 
 /** For an unreachable voter, suggests a standby as the replacement, because it already has the data. */
-function memberNote({ name, kind, reachable, waitsFor }: MemberStatus, { members }: ClusterStatus): string | null {
+function memberNote(
+  { name, kind, reachable, waitsFor }: MemberStatus,
+  { members }: ClusterStatus,
+  options: CommonOptions,
+): string | null {
   if (kind === 'learner' || reachable !== false) return waitsFor
   const standby = members.find((member) => member.standby === true && member.reachable === true)
-  return waitsFor ?? `start it; if it is lost: quorate member replace ${name}${standby ? ` --by ${standby.name}` : ''}`
+  const replace = suggestedCommand(options, ['member', 'replace', name, ...(standby ? ['--by', standby.name] : [])])
+  return waitsFor ?? `start it; if it is lost: ${replace}`
 }

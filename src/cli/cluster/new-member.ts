@@ -29,11 +29,11 @@ export const add = (io: DataIo, name: string, options: NewMemberOptions): Promis
     if (cluster.clusterVersion < MEMBERSHIP_VERSION)
       throw notApplied(
         'UPGRADE_PENDING',
-        'members cannot join until the upgrade is finished; run "quorate upgrade finish"',
+        'members cannot join until the upgrade is finished; run: quorate upgrade finish',
       )
     const isMember = cluster.members.some((member) => member.name === name)
     if (isMember && options.wait !== true)
-      throw notApplied('CONFLICT', `${name} is already a member. If it is lost, run "quorate member replace ${name}"`)
+      throw notApplied('CONFLICT', `${name} is already a member. If it is lost, run: quorate member replace ${name}`)
     const { host } = options
     if (!isMember) await print(context, joinCommand(cluster, { name, host, lost: undefined }), { name, host }, options)
     return options.wait === true ? waitFor(context, { name, lostId: undefined }, options) : EXIT.ok

@@ -6,6 +6,7 @@ import { errorJson, EXIT, exitCodeOf, printable, writeJson } from '../shared/out
 import { runCommand, withTokenAdvice, type CommandContext } from '../shared/run-command.ts'
 import { storesOrError } from '../stores/store-health.ts'
 import { tableText, type Cell } from '../shared/table.ts'
+import { withConnection } from '../shared/suggested-command.ts'
 
 interface EndpointStatus {
   readonly endpoint: string
@@ -35,13 +36,15 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
       result instanceof ClientError ? [`${endpoint}: ${printable(withTokenAdvice(result.message, options))}\n`] : [],
     )
     const notes = statuses.flatMap(({ endpoint, result }) =>
-      result instanceof ClientError ? [] : notesOf(result).map((note) => `${endpoint}: ${printable(note)}\n`),
+      result instanceof ClientError
+        ? []
+        : notesOf(result).map((note) => `${endpoint}: ${printable(withConnection(options, note))}\n`),
     )
     if (options.json === true) await writeJson(io, statuses.map(statusJson))
     else {
       await write(io.stdout, tableText(HEAD, statuses.map(row)))
       if (failures.length + notes.length > 0) await write(io.stderr, [...failures, ...notes].join(''))
-      if (failures.length < statuses.length) await mentionStores(context)
+      if (failures.length < statuses.length) await mentionStores(context, options)
     }
     return exitCodeOfAll(statuses)
   })
@@ -51,9 +54,9 @@ const notesOf = ({ change, stall }: NodeStatus): string[] => [
   ...(stall === undefined ? [] : [`not ready: ${stall}`]),
 ]
 
-async function mentionStores(context: CommandContext): Promise<void> {
+async function mentionStores(context: CommandContext, options: CommonOptions): Promise<void> {
   const stores = await storesOrError(context)
-  const say = (text: string) => write(context.io.stderr, `${printable(text)}\n`)
+  const say = (text: string) => write(context.io.stderr, `${printable(withConnection(options, text))}\n`)
   if (stores instanceof ClientError) return void (await say(`the stores cannot be listed: ${stores.message}`))
   if (stores.length === 0) return
   const unhealthy = stores

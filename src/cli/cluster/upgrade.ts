@@ -10,6 +10,7 @@ import { releasesOf } from '../shared/releases.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { storesOf, waitForStores } from '../stores/store-health.ts'
+import { withConnection } from '../shared/suggested-command.ts'
 
 const HEAD = ['NAME', 'ROLE', 'RELEASE', 'SUPPORTS', 'WHAT TO DO']
 
@@ -35,9 +36,9 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
         member.role,
         member.version,
         member.supports,
-        nextStepFor(member, next, cluster.members),
+        withConnection(options, nextStepFor(member, next, cluster.members)),
       ])
-      await write(io.stdout, `${summary(cluster, next, isReady)}\n\n${tableText(HEAD, rows)}`)
+      await write(io.stdout, `${withConnection(options, summary(cluster, next, isReady))}\n\n${tableText(HEAD, rows)}`)
       const storeRows = stores.map((store) => [
         store.name,
         store.clusterVersion,

@@ -7,8 +7,8 @@ import { withoutUndefined } from '../../lib/objects.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { flagOf, type DelCommandOptions } from '../shared/data-options.ts'
 import { EXIT, writeJson, usageError } from '../shared/output.ts'
-import { boundsOf, isMain, openClient, type CommandContext } from '../shared/run-command.ts'
-import { shellQuote } from '../../platform/shell.ts'
+import { boundsOf, openClient, type CommandContext } from '../shared/run-command.ts'
+import { undoCommand } from '../shared/suggested-command.ts'
 
 /** Far below the limit per command, because all other requests wait while a batch is applied. */
 const BATCH_KEYS = 1_000
@@ -45,22 +45,11 @@ async function warnIfUnbounded(
 ): Promise<void> {
   const { from, to } = rangeOf(boundsOf(options))
   if (from !== '' || to !== undefined) return
-  const store = isMain(options) ? [] : ['--store', options.store!]
-  const undo = [
-    'quorate',
-    'revert',
-    '--prefix',
-    '',
-    '--to',
-    `r${revision - 1}`,
-    ...store,
-    '--endpoints',
-    options.endpoints.join(','),
-  ]
+  const undo = undoCommand(options, Buffer.alloc(0), revision - 1)
   const flag = options.prefix === undefined ? '--from' : '--prefix'
   await onProblem(
     new Error(
-      `${flag} is empty, which selects every key. To revert this and any later write, except for keys with a TTL or a lease, run: ${undo.map(shellQuote).join(' ')}`,
+      `${flag} is empty, which selects every key. To revert this and any later write, except for keys with a TTL or a lease, run: ${undo}`,
     ),
   )
 }

@@ -1,10 +1,11 @@
 // `quorate del`: deletes a key or a range. A missing key is not an error.
 import { withoutUndefined } from '../../lib/objects.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
-import { keysOf, prefixHint, type DelCommandOptions } from '../shared/data-options.ts'
+import { keysOf, type DelCommandOptions } from '../shared/data-options.ts'
 import { delRange } from './del-range.ts'
 import { entryJson, EXIT, printable, writeJson, writeValue, usageError } from '../shared/output.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'
+import { prefixHint } from '../shared/suggested-command.ts'
 
 export const del = (io: DataIo, key: string | undefined, options: DelCommandOptions): Promise<void> =>
   runCommand(io, options, async (context) => {

@@ -3,7 +3,7 @@
 import type { Entry, GetResult, Key, ReadOptions } from '../../client/index.ts'
 import { localTime, resolvedText } from '../history/point-in-time.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
-import { flagOf, keysOf, prefixHint, type GetCommandOptions } from '../shared/data-options.ts'
+import { flagOf, keysOf, type GetCommandOptions } from '../shared/data-options.ts'
 import {
   CommandFailure,
   entryJson,
@@ -16,6 +16,7 @@ import {
   usageError,
 } from '../shared/output.ts'
 import { argumentBytes, boundsOf, runCommand, type CommandContext } from '../shared/run-command.ts'
+import { prefixHint } from '../shared/suggested-command.ts'
 
 /** Output is buffered and written in chunks of about this many characters. */
 const CHUNK_LENGTH = 65_536

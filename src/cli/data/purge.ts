@@ -12,6 +12,8 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson, usageError } from '../shared/output.ts'
 import { argumentBytes, isMain, withMain, runCommand, type CommandContext } from '../shared/run-command.ts'
 import { WaitLine } from '../shared/wait-line.ts'
+import { suggestedCommand } from '../shared/suggested-command.ts'
+import { MAIN_STORE } from '../../api/stores.ts'
 
 export interface PurgeCommandOptions extends CommonOptions {
   readonly key64?: true
@@ -48,7 +50,7 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
         ...(previousCopies.length > 0 && { previousCopies }),
       })
     else {
-      const lines = result === undefined ? statusLines(status) : resultLines(result)
+      const lines = result === undefined ? statusLines(status) : resultLines(result, options)
       await write(io.stdout, `${[...warnings.map((text) => `warning: ${printable(text)}`), ...lines].join('\n')}\n`)
     }
     return status.complete ? EXIT.ok : EXIT.unavailable
@@ -90,7 +92,8 @@ async function findCopies(
   } catch (error) {
     // The purge has taken effect, so a failed check must not hide its result.
     if (!(error instanceof ClientError)) throw error
-    const unchecked = `machines that no longer host ${options.store} were not checked for copies of it (${error.code}): run quorate purge --status --store main as an administrator of main`
+    const check = suggestedCommand(options, ['purge', '--status'], MAIN_STORE)
+    const unchecked = `machines that no longer host ${options.store} were not checked for copies of it (${error.code}): run ${check} as an administrator of main`
     return { previousCopies: own, notes: [...own.map(copyWarning), unchecked] }
   }
 }
@@ -118,13 +121,13 @@ async function purgeKey({ client, signal }: CommandContext, key: Key): Promise<P
   }
 }
 
-function resultLines(result: PurgeReport): string[] {
+function resultLines(result: PurgeReport, options: CommonOptions): string[] {
   const { currentRevision, complete, versionFound } = result
   const current =
     currentRevision === null
       ? 'the key has no current value'
       : `the current value (revision ${currentRevision}) stays; to erase it too, replace or delete it and purge again`
-  const check = complete ? [] : ['not finished: check with quorate purge --status']
+  const check = complete ? [] : [`not finished: check with ${suggestedCommand(options, ['purge', '--status'])}`]
   if (versionFound === false) return [...statusLines(result), ...check]
   const erased = 'the earlier values of the key can no longer be read'
   return [erased, current, ...statusLines(result), BACKUPS, ...check]

@@ -45,7 +45,7 @@ export interface Finding {
   readonly level: 'problem' | 'note'
   readonly what: string
   readonly why: string
-  /** The command to run or the setting to change. */
+  /** The command to run or the setting to change. Omit the connection flags, which `withConnection` adds. */
   readonly remedy: string
 }
 
@@ -60,6 +60,8 @@ export interface DiagnosisInput {
   /** The leader's view of the cluster if available, otherwise that of any node. */
   readonly cluster: ClusterStatus | undefined
   readonly nowMs: number
+  /** The store whose nodes are checked, unless it is `main`. */
+  readonly store?: string | undefined
   /** Undefined if the cluster has no stores. */
   readonly catalog?: CatalogReport | undefined
   readonly ownCertificates?: readonly OwnCertificate[] | undefined

@@ -7,7 +7,7 @@ import { probeReadiness } from '../cluster/status-check.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
-import { isMain, openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
+import { openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
 import { storesOf } from '../stores/store-health.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
 import { isSameEndpoint, type CatalogReport, type Finding, type NodeReport, type MissingSection } from './check.ts'
@@ -20,17 +20,12 @@ export const doctor = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
     const [, reports] = await gatherTwice(context, options, SAMPLE_INTERVAL_MS)
     const catalog = await gatherCatalog(context, reports)
-    const findings = diagnose(reports, Date.now(), catalog, ownCertificatesOf(options))
+    const findings = diagnose(reports, Date.now(), catalog, ownCertificatesOf(options), options)
     if (options.json === true) await writeJson(io, findings)
     else await write(io.stdout, describe(findings, reports, catalog))
-    if (options.json !== true && findings.length > 0 && !isMain(options)) await write(io.stderr, storeHint(options))
     if (!isAnyReachable(reports)) return EXIT.unavailable
     return findings.some(({ level }) => level === 'problem') ? EXIT.notApplied : EXIT.ok
   })
-
-const storeHint = ({ store }: CommonOptions): string =>
-  `hint: add --store ${store} to these commands, except those that add, replace or remove machines. ` +
-  `The member ${store}.NAME runs on the machine NAME\n`
 
 /** Resolves with undefined if there are no stores, or if no node has returned the cluster version. */
 export async function gatherCatalog(

@@ -1,5 +1,7 @@
 // Runs all `doctor` checks on the node reports. To add a check, create a file in checks/ and add it to CHECKS.
+import { MAIN_STORE } from '../../api/stores.ts'
 import type { ClusterStatus } from '../../client/index.ts'
+import { withConnection, type ConnectionFlags } from '../shared/suggested-command.ts'
 import {
   problem,
   type CatalogReport,
@@ -60,6 +62,7 @@ export function diagnose(
   nowMs: number,
   catalog?: CatalogReport,
   ownCertificates?: readonly OwnCertificate[],
+  connection: ConnectionFlags = {},
 ): readonly Finding[] {
   const answering = nodes.filter(({ status }) => status !== undefined)
   if (nodes.every(({ status, refusal }) => status === undefined && refusal === undefined))
@@ -70,8 +73,14 @@ export function diagnose(
         'start the nodes, or select other nodes with --endpoints; if they are running, they may be overloaded, so check their logs and CPU',
       ),
     ]
-  const view = { nodes, answering, cluster: viewOfLeader(answering), nowMs, catalog, ownCertificates }
-  return CHECKS.flatMap((check) => check(view))
+  const store = connection.store === MAIN_STORE ? undefined : connection.store
+  const view = { nodes, answering, cluster: viewOfLeader(answering), nowMs, catalog, ownCertificates, store }
+  return CHECKS.flatMap((check) => check(view)).map(({ level, what, why, remedy }) => ({
+    level,
+    what,
+    why: withConnection(connection, why),
+    remedy: withConnection(connection, remedy),
+  }))
 }
 
 /** Whether any node responded, even with a rejection. A proxy's response does not count. */

@@ -38,7 +38,9 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
     const [, reports] = rounds
     const catalog = await gatherCatalog(context, reports)
     if (catalog !== undefined) lines.push({ kind: 'stores', ...catalog })
-    lines.push({ kind: 'findings', findings: diagnose(reports, Date.now(), catalog) })
+    // The paths of the user's credentials do not belong in a bug report.
+    const { ca: _ca, cert: _cert, key: _key, tokenFile: _tokenFile, ...selection } = options
+    lines.push({ kind: 'findings', findings: diagnose(reports, Date.now(), catalog, [], selection) })
     const bytes = gzipSync(lines.map((line) => `${JSON.stringify(line)}\n`).join(''))
     // A bundle is small and easy to recreate, so it is written in place, which also suits pipes and devices.
     if (isStdout(file)) await writeOrFail(io, bytes, 'bundle')

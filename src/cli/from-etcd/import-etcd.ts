@@ -20,6 +20,7 @@ import { ImportDestination } from './destination.ts'
 import { RevisionFloor } from './revision-floor.ts'
 import { EtcdSource, ResyncRequiredError, type EtcdPosition } from './source.ts'
 import type { KeyMapping } from './desired-key.ts'
+import { withConnection } from '../shared/suggested-command.ts'
 
 export type EtcdImportOptions = ImportOptions & EtcdOptions
 
@@ -145,7 +146,7 @@ class EtcdImport {
   async #keepAbove(revision: number): Promise<void> {
     if (this.#context.options.dryRun === true) return
     const warning = await this.#context.floor.keepAbove(revision)
-    if (warning !== undefined) await this.#display.printNotice(warning)
+    if (warning !== undefined) await this.#display.printNotice(withConnection(this.#context.options, warning))
   }
 
   async #compare(): Promise<EtcdPosition> {

@@ -3,6 +3,7 @@ import type { Key } from '../../client/index.ts'
 import type { KeyOptions } from '../shared/data-options.ts'
 import { usageError } from '../shared/output.ts'
 import { argumentBytes } from '../shared/run-command.ts'
+import { prefixWords } from '../shared/suggested-command.ts'
 
 export interface HistoryTargetOptions extends KeyOptions {
   readonly prefix?: string
@@ -21,3 +22,10 @@ export function historyTarget(name: string | undefined, { prefix, key64 }: Histo
 }
 
 const SLASH = 0x2f
+
+/** The words that select a prefix with a trailing slash in a suggested command. */
+export const targetWords = (prefix: Buffer): string[] =>
+  /^\w[\w./-]*$/.test(prefix.toString()) ? [prefix.toString()] : prefixWords(prefix)
+
+/** The prefix that was meant if the user has omitted its trailing slash. */
+export const prefixBelow = (key: Key): Buffer => Buffer.concat([Buffer.from(key), Buffer.of(SLASH)])

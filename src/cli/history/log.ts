@@ -4,7 +4,14 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import { bytesJson, EXIT, keyJson, printable, displayBytes } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { localTime, type PointInTimeArgument } from './point-in-time.ts'
-import { historyTarget, type HistoryTargetOptions, type HistoryCommandTarget } from './history-target.ts'
+import {
+  historyTarget,
+  prefixBelow,
+  targetWords,
+  type HistoryTargetOptions,
+  type HistoryCommandTarget,
+} from './history-target.ts'
+import { suggestedCommand } from '../shared/suggested-command.ts'
 
 export interface LogOptions extends HistoryTargetOptions {
   readonly values?: true
@@ -37,16 +44,17 @@ export const log = (io: DataIo, name: string | undefined, options: LogOptions): 
     // Changes are grouped only when listing a prefix.
     const isFolded = 'prefix' in keys && options.values !== true
     const { lines, older } = await linesOf(context, keys, options, isFolded)
-    if (lines.length === 0) await write(io.stderr, `no changes in the history${hint(name)}\n`)
+    if (lines.length === 0) await write(io.stderr, `no changes in the history${hint(keys, options)}\n`)
     await write(io.stdout, tableOf(lines.map((line) => cellsOf(line, 'prefix' in keys))))
     if (older !== undefined) await write(io.stderr, `${older}\n`)
     return EXIT.ok
   })
 
-const hint = (name: string | undefined): string =>
-  name === undefined || name.endsWith('/')
-    ? ''
-    : `; for the keys under this prefix, run: quorate log ${printable(name)}/`
+function hint(keys: HistoryCommandTarget, options: LogOptions): string {
+  if ('prefix' in keys) return ''
+  const command = suggestedCommand(options, ['log', ...targetWords(prefixBelow(keys.key))])
+  return `; for the keys under this prefix, run: ${command}`
+}
 
 async function linesOf(
   { client, signal }: CommandContext,

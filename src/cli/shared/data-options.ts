@@ -11,9 +11,9 @@ import { parseEndpoints } from '../../client/connection/endpoint-address.ts'
 import { parseDuration, parseNumber, parseSize, type ParsedQuantity } from '../../server/config/units.ts'
 import type { PointInTimeArgument } from '../history/point-in-time.ts'
 import { unquoted, pathOf } from '../../server/config/raw-values.ts'
-import { shellQuote } from '../../platform/shell.ts'
 
-const DEFAULT_ENDPOINTS = 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:7720'
+/** The options hold this very array unless the user has given endpoints. */
+export const DEFAULT_ENDPOINTS: readonly string[] = [7700, 7710, 7720].map((port) => `http://127.0.0.1:${port}`)
 
 /** How long an export or import waits for unavailable nodes by default. */
 export const TRANSFER_TIMEOUT_MS = 30_000
@@ -141,7 +141,7 @@ export const withConnectionOptions = (command: Command, timeoutOf = TIMEOUT, tim
         new Option('--endpoints <URLS>', 'comma-separated node URLs or HOST:PORT; any node can serve any request'),
         'QUORATE_ENDPOINTS',
       )
-        .default(parseEndpoints(DEFAULT_ENDPOINTS), DEFAULT_ENDPOINTS)
+        .default(DEFAULT_ENDPOINTS, DEFAULT_ENDPOINTS.join(','))
         .argParser(endpoints),
     )
     .addOption(
@@ -212,12 +212,6 @@ export function keysOf(
   if ((key !== undefined) === isRange) return undefined
   return isRange ? 'range' : 'one'
 }
-
-/** Returns advice for a KEY that was not found, if it looks like a prefix. */
-export const prefixHint = (command: string, key: string, { key64 }: { readonly key64?: true }): string | undefined =>
-  key64 !== true && /[/*]$/.test(key) && !/^\*+$/.test(key)
-    ? `for the keys under it, run: quorate ${command} --prefix ${shellQuote(key.replace(/\*+$/, ''))}`
-    : undefined
 
 /** Converts an option name to its flag: `ifRevision` becomes `--if-revision`. */
 export const flagOf = (name: string): string => `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`

@@ -107,14 +107,16 @@ export async function reportError(
   io: DataIo,
   error: ClientError | CommandFailure,
   isJson: boolean,
-  hints?: Hints,
+  hint: string | undefined,
 ): Promise<void> {
   if (isJson) {
     await writeMessage(io.stderr, { error: errorJson(error) })
     return
   }
-  const hint = 'outcome' in error ? hintOf(error, hints) : error.hint && printable(error.hint)
-  await write(io.stderr, `error: ${printable(error.message)}\n${hint === undefined ? '' : `hint: ${hint}\n`}`)
+  await write(
+    io.stderr,
+    `error: ${printable(error.message)}\n${hint === undefined ? '' : `hint: ${printable(hint)}\n`}`,
+  )
 }
 
 export const warn = (io: Pick<DataIo, 'stderr'>, { json }: { readonly json?: true }, text: string): Promise<boolean> =>

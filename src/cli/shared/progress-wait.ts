@@ -4,6 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ClientError } from '../../client/index.ts'
 import type { CommandContext } from './run-command.ts'
+import { withConnection } from './suggested-command.ts'
 import { WaitLine } from './wait-line.ts'
 
 const POLL_MS = 250
@@ -38,7 +39,7 @@ export interface Waiting {
 
 /** Polls until there is a result. Rejects with TIMEOUT if the wait has stalled. */
 export async function waitWithProgress<T>(
-  { io, signal }: CommandContext,
+  { io, connection, signal }: CommandContext,
   json: true | undefined,
   poll: (progress: WaitProgress) => Promise<{ readonly result: T } | Waiting>,
 ): Promise<T> {
@@ -52,7 +53,7 @@ export async function waitWithProgress<T>(
         const message = [`gave up ${text} after ${limitMs / 1_000} s without progress.`, ...problems].join(' ')
         throw new ClientError('TIMEOUT', message, { outcome: 'unknown', retryable: true })
       }
-      await line.show(problems.length === 0 ? text : `${text}: ${problems.join(' ')}`)
+      await line.show(problems.length === 0 ? text : `${text}: ${withConnection(connection, problems.join(' '))}`)
       // After an abort, the next poll rejects.
       await sleep(POLL_MS, undefined, { signal }).catch(() => {})
     }

@@ -13,8 +13,9 @@ import { invalidToken, unauthenticated } from '../../node/errors.ts'
 import { OutputError, type DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
 import { FailFastTransport } from './fail-fast-transport.ts'
-import { CommandFailure, EXIT, exitCodeOf, reportError, warn, usageError, type Hints } from './output.ts'
+import { CommandFailure, EXIT, exitCodeOf, hintOf, reportError, warn, usageError, type Hints } from './output.ts'
 import { SAME_SIGNAL_MS, type StopSignal } from './signals.ts'
+import { withConnection, type ConnectionFlags } from './suggested-command.ts'
 
 /** The store or shard that --store selects. */
 export interface SelectedStore extends Pick<StoreLocation, 'name' | 'offset'> {
@@ -29,6 +30,8 @@ export interface CommandContext extends Pick<SelectedStore, 'client' | 'endpoint
   /** Has several entries only with `acceptsShards`. `client` and `endpoints` are those of the first. */
   readonly shards: readonly SelectedStore[]
   readonly io: DataIo
+  /** For suggested commands. */
+  readonly connection: ConnectionFlags
   /** Aborted when the command must stop and report the outcome of its write. The reason is the {@link StopSignal}. */
   readonly signal: AbortSignal
   /** Prints a warning. Pass it to watches and waits. */
@@ -87,12 +90,23 @@ export async function runCommand(
     const { client, endpoints, expected } = shards[0]!
     const stderr = behavior.isBounded === true ? io.stderr : (io.liveStderr ?? io.stderr)
     const onProblem = ({ message }: Error): Promise<unknown> => warn({ stderr }, options, message)
-    exitCode = await command({ client, endpoints, expected, shards, io, signal: controller.signal, onProblem })
+    exitCode = await command({
+      client,
+      endpoints,
+      expected,
+      shards,
+      io,
+      connection: options,
+      signal: controller.signal,
+      onProblem,
+    })
   } catch (error) {
     const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error
     if (!(failure instanceof ClientError) && !(failure instanceof CommandFailure)) throw failure
     if (options.json !== true) failure.message = withTokenAdvice(failure.message, options)
-    await reportError(io, failure, options.json === true, { ...(isMain(options) ? {} : STORE_HINTS), ...hints })
+    failure.message = withConnection(options, failure.message)
+    const advice = failure instanceof ClientError ? adviceFor(failure, options, hints) : failure.hint
+    await reportError(io, failure, options.json === true, advice)
     exitCode = failure instanceof ClientError ? exitCodeOf(failure) : failure.exitCode
   } finally {
     unlisten()
@@ -100,6 +114,11 @@ export async function runCommand(
     await Promise.all(shards.map(({ client }) => client.close()))
   }
   io.exitWith(exitCode)
+}
+
+function adviceFor(error: ClientError, options: CommonOptions, hints: Hints | undefined): string | undefined {
+  const hint = hintOf(error, { ...(isMain(options) ? {} : STORE_HINTS), ...hints })
+  return hint && withConnection(options, hint)
 }
 
 export const isMain = ({ store = MAIN_STORE }: CommonOptions): boolean => store === MAIN_STORE

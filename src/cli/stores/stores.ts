@@ -13,6 +13,7 @@ import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { planBalance, type StoreMove } from './balance.ts'
 import { isPlaced, listOfMain, pollStores, waitForStores } from './store-health.ts'
+import { withConnection } from '../shared/suggested-command.ts'
 
 const CONTINUES = 'a change that the cluster has accepted continues; quorate store list shows its state'
 export const HINTS: Hints = {
@@ -72,7 +73,7 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
     await write(io.stdout, rows.length === 0 ? 'there are no stores besides main\n' : tableText(HEAD, rows))
     const warnings = stores.flatMap(({ name, problems }) => problems.map((problem) => `${name}: ${problem}`))
     if (!current) warnings.unshift('main has no majority, so this list may be outdated')
-    for (const warning of warnings) await write(io.stderr, `warning: ${printable(warning)}\n`)
+    for (const warning of warnings) await write(io.stderr, `warning: ${printable(withConnection(options, warning))}\n`)
   })
 
 export const move = (io: DataIo, step: StoreMove, options: CommonOptions): Promise<void> =>

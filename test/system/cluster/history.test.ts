@@ -170,8 +170,8 @@ describe('the command line', () => {
     expect(short.stdout.toString().trim().split('\n')).toHaveLength(2)
     expect(short.stderr).toBe('there are older changes; to see more, use --limit 4\n')
     expect(JSON.parse(await printed('log', 'shop/timeout', '--limit', '1', '--json'))).toMatchObject({ bytes: 2 })
-    expect((await quorate(['log', 'shop'])).stderr).toBe(
-      'no changes in the history; for the keys under this prefix, run: quorate log shop/\n',
+    expect((await quorate(['log', 'shop'])).stderr).toContain(
+      'no changes in the history; for the keys under this prefix, run: quorate log shop/ --endpoints ',
     )
   })
 

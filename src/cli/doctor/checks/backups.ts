@@ -53,7 +53,7 @@ function findingsOf(nodes: readonly NodeReport[], nowMs: number): Finding[] {
       note(
         'no backups are scheduled',
         'data cannot be restored after an accidental deletion or the loss of all nodes',
-        'start the nodes with --backup-to, or run quorate backup --all-stores from cron',
+        'start the nodes with --backup-to, or run quorate backup DIRECTORY --all-stores from cron',
       ),
     ]
   const failing = nodes.filter(({ samples }) => samples?.one('quorate_backup_failing') === 1).map(nameOf)
@@ -79,7 +79,7 @@ function gapOf(nodes: readonly NodeReport[], nowMs: number): Finding[] {
   const foundAt = latestOf(nodes, 'quorate_backup_last_gap_timestamp_seconds')
   if (foundAt === 0 || nowMs / 1_000 - foundAt > GAP_SECONDS) return []
   const isRepaired = latestOf(nodes, 'quorate_backup_last_success_timestamp_seconds') > foundAt
-  return [gapFinding('the backups', isRepaired, 'quorate backup verify')]
+  return [gapFinding('the backups', isRepaired, 'quorate backup verify SOURCE')]
 }
 
 export function gapFinding(subject: string, isRepaired: boolean, command: string): Finding {
@@ -93,7 +93,7 @@ export function gapFinding(subject: string, isRepaired: boolean, command: string
 /** A node knows of backups only once it has written them or looked them up, which it does after each restart. */
 function unknownAge(nodes: readonly NodeReport[], nowMs: number, isFailing: boolean): Finding {
   const what = 'the age of the last backup is unknown'
-  const look = 'quorate backup list shows which backups exist'
+  const look = 'quorate backup list PLACE shows which backups exist'
   if (isFailing) return problem(what, 'no running node has been able to write or look up a backup', look)
   return nowMs / 1_000 - startOf(nodes) < FIRST_BACKUP_SECONDS
     ? note(

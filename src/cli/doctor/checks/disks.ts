@@ -1,7 +1,8 @@
 // Detects disks that are full, slow, or implausibly fast.
+import { machineOfMember } from '../../../api/stores.ts'
 import { nameOf, note, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
-export const disks: DoctorCheck = ({ answering }) => [...answering.flatMap(space), ...speed(answering)]
+export const disks: DoctorCheck = ({ answering, store }) => [...answering.flatMap(space), ...speed(answering, store)]
 
 function space(node: NodeReport): Finding[] {
   const [free, reserve] = [
@@ -26,7 +27,12 @@ function space(node: NodeReport): Finding[] {
 const SLOW_SYNC_SECONDS = 0.02
 const IMPLAUSIBLE_SYNC_SECONDS = 0.000_02
 
-function speed(nodes: readonly NodeReport[]): Finding[] {
+const relief = (name: string, store: string | undefined): string =>
+  store === undefined
+    ? `make the node a standby: quorate member demote ${name}`
+    : `move the store: quorate store move ${store} ${machineOfMember(store, name)} MACHINE`
+
+function speed(nodes: readonly NodeReport[], store: string | undefined): Finding[] {
   const means = nodes.flatMap((node) => {
     const mean = node.samples?.mean('quorate_log_sync_seconds')
     // The `slowness` check reports a disk that the node itself sees as slow.
@@ -52,9 +58,7 @@ function speed(nodes: readonly NodeReport[]): Finding[] {
         isWorse
           ? 'the other nodes are faster; while this node is the leader, every write waits for its disk'
           : 'every write waits for a disk sync',
-        isWorse
-          ? `use a faster disk, or make the node a standby: quorate member demote ${name}`
-          : 'use faster disks, preferably SSDs',
+        isWorse ? `use a faster disk, or ${relief(name, store)}` : 'use faster disks, preferably SSDs',
       ),
     ]
   })

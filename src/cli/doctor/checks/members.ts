@@ -1,7 +1,10 @@
 // Detects unreachable voters, an unsuitable number of voters, and advertised URLs that clients cannot use.
 import { note, problem, type DoctorCheck } from '../check.ts'
 
-export const members: DoctorCheck = ({ cluster }) => {
+/** `member add` and `member demote` would change the voters of `main`. */
+const RESIZE_STORE = 'a store keeps its number of machines; to change it, copy its keys to a new store'
+
+export const members: DoctorCheck = ({ cluster, store }) => {
   if (cluster === undefined) return []
   const { members: all, tolerance } = cluster
   const voters = all.filter(({ kind }) => kind === 'voter')
@@ -18,7 +21,7 @@ export const members: DoctorCheck = ({ cluster }) => {
       note(
         'there is only one voter',
         'if it fails, the cluster is unavailable',
-        'add two more members: quorate member add NAME',
+        store === undefined ? 'add two more members: quorate member add NAME' : RESIZE_STORE,
       ),
     )
   else if (voters.length % 2 === 0)
@@ -26,7 +29,7 @@ export const members: DoctorCheck = ({ cluster }) => {
       note(
         `there are ${voters.length} voters`,
         `${voters.length - 1} would tolerate the same number of failures and be faster`,
-        'add a member, or make one a standby: quorate member demote NAME',
+        store === undefined ? 'add a member, or make one a standby: quorate member demote NAME' : RESIZE_STORE,
       ),
     )
   for (const { name, url } of all)

@@ -10,7 +10,7 @@ const VERSION_BYTES_MIN = 2 * 1_048_576
 export const retention: DoctorCheck = ({ answering, cluster }) => {
   const isFull = (metric: string, bytesMin: number): boolean =>
     answering.some(({ samples }) => (samples?.one(metric) ?? Infinity) < bytesMin)
-  const compact = 'quorate compact frees the space, but discards the history and all retained versions'
+  const compact = 'quorate compact REVISION frees the space, but discards the history and all retained versions'
   // Deletions use a part of this space, so they then have no room either.
   if (isFull('quorate_retained_room_bytes', VERSION_BYTES_MIN))
     return [

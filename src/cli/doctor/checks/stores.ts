@@ -68,7 +68,7 @@ function versionOf({ name, clusterVersion }: StoreStatus, { cluster }: Diagnosis
 
 function backupGapOf({ name, backup }: StoreStatus): Finding[] {
   if (backup?.gapAgeMs === undefined || backup.gapAgeMs > GAP_SECONDS * 1_000) return []
-  const command = `quorate backup verify --store ${name}`
+  const command = `quorate backup verify SOURCE --store ${name}`
   return [gapFinding(`the backups of the store ${name}`, backup.logAgeMs !== null, command)]
 }
 

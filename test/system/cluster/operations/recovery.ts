@@ -78,7 +78,8 @@ async function heal(operator: Operator, prng: Prng): Promise<StoreList> {
 /** Does what a finding says, which must succeed. Returns false if it only asks to wait, or to look at the machines. */
 async function follow(operator: Operator, prng: Prng, { why, remedy }: Finding): Promise<boolean> {
   const { site } = operator
-  const [, unregistered] = /^quorate store adopt (\w+); if its data is lost, restore it$/.exec(remedy) ?? []
+  const [, unregistered] =
+    /^quorate store adopt (\w+) --endpoints [^;]+; if its data is lost, restore it$/.exec(remedy) ?? []
   const [, directory] = /Delete (\S+\/stores\/[0-9a-f]{16})\./.exec(why) ?? []
   const [, moved, from] = /run quorate store move (\w+) (\w+) MACHINE/.exec(why) ?? []
   if (operator.stores.has(unregistered)) {
