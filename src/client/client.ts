@@ -36,7 +36,7 @@ import type { Page } from './keys/pages.ts'
 import { acquire, type LockOptions } from './coordination/lock-queue.ts'
 import { Lock, lockInfoRequest, runLocked, type LockInfo } from './coordination/lock.ts'
 import { Mirror, mirrorArguments, type MirrorOptions, type Unchecked } from './watches/mirror.ts'
-import { expecting, openCore, storePorts, type ClientPorts } from './open-core.ts'
+import { EMBEDDED_PORTS, expecting, openCore, storePorts, type ClientPorts } from './open-core.ts'
 import * as requests from './connection/requests.ts'
 import {
   ALLOWED,
@@ -775,7 +775,8 @@ export class Client {
     checkOptions(options, ALLOWED.store)
     const { signal: _, ...own } = options
     const settings = { ...this.#options, token: undefined, tokenFile: undefined, ...withoutUndefined(own) }
-    const all = await findStores(this.#core, parseEndpoints(settings.endpoints), { name, isSharded }, options)
+    const wanted = { name, isSharded, isEmbedded: EMBEDDED_PORTS.has(this.#ports) }
+    const all = await findStores(this.#core, parseEndpoints(settings.endpoints), wanted, options)
     this.#core.assertOpen()
     return all.map((store) => {
       const child = new Client({ ...settings, endpoints: store.endpoints }, expecting(storePorts(this.#ports), store))

@@ -38,6 +38,9 @@ export function expecting(ports: ClientPorts, store: ExpectedStore | undefined):
   return ports
 }
 
+/** The ports of the clients of embedded nodes, which neither host nor relay additional stores. */
+export const EMBEDDED_PORTS = new WeakSet<ClientPorts>()
+
 /** Creates the core for `client`. */
 export function openCore(options: ClientOptions, given: ClientPorts, client: object): ClientCore {
   const urls = parseEndpoints(options.endpoints)
@@ -67,7 +70,9 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
   })
   checkEjectedEndpoints(core)
   const follows = options.followAdvertised ?? DEFAULTS.followAdvertised
-  if (follows !== false)
+  // An in-memory transport leads to one node, whatever the endpoint.
+  const isInMemory = EMBEDDED_PORTS.has(given) && given.transport !== undefined
+  if (follows !== false && !isInMemory)
     core.discovery = new Discovery(context, (call) => core.track(call), {
       mustVerify: follows === 'verified',
       mustEncrypt: urls.every((url) => url.startsWith('https:')),
@@ -80,13 +85,16 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
  * Returns the ports for the client of a store. It shares a custom transport with its parent, which alone closes it, and
  * gets its own random numbers, because session IDs are derived from them.
  */
-export function storePorts({ transport, prng, ...others }: ClientPorts): ClientPorts {
+export function storePorts(parent: ClientPorts): ClientPorts {
+  const { transport, prng, ...others } = parent
   const shared = transport && {
     send: transport.send.bind(transport),
     ...(transport.stream && { stream: transport.stream.bind(transport) }),
     close: () => Promise.resolve(),
   }
-  return { ...others, ...(shared && { transport: shared }), ...(prng && { prng: prng.fork('store') }) }
+  const ports = { ...others, ...(shared && { transport: shared }), ...(prng && { prng: prng.fork('store') }) }
+  if (EMBEDDED_PORTS.has(parent)) EMBEDDED_PORTS.add(ports)
+  return ports
 }
 
 /** Returns 104 random bits. Session and lease IDs are derived from this seed and must be unique across clients. */

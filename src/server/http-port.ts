@@ -1,66 +1,30 @@
 // Builds a node's HTTP server from its configuration.
 import type { Logger as PinoLogger } from 'pino'
-import type { BackupScheduler } from '../backup/schedule/scheduler.ts'
 import { openFilesLimit } from '../platform/descriptors.ts'
-import { BUDGET_LIMITS } from './budget/limits.ts'
-import { MemoryBudget } from './budget/memory-budget.ts'
 import { tlsConnectionsMax, type ProcessMemory } from './memory-limit.ts'
 import { isLoopback, type NodeConfig } from './config/index.ts'
 import { openEtcd } from './etcd/index.ts'
-import { ETCD_VERSION } from './etcd/version.ts'
-import { buildApp, type HttpApp, type HttpAppOptions } from './http/app.ts'
+import { buildApp, type HttpApp } from './http/app.ts'
 import type { AcceptBurst } from './http/connections/accept-burst.ts'
 import { loginOf } from './http/connections/certificate-login.ts'
 import { TrustedProxies } from './http/connections/trusted-proxies.ts'
-import type { StoreService } from './http/store-service.ts'
 import { assert } from '../lib/assert.ts'
 import type { Clock } from '../node/ports.ts'
 import type { QuorateNode } from '../node/quorate-node.ts'
-import type { MetricsExporter } from './observability/metrics.ts'
-import type { RequestReporter } from './observability/slow-requests.ts'
 import { fileShares, RELAY_SHARE } from './open-files.ts'
+import type { RequestServices } from './request-services.ts'
 import { uiAssets } from './ui-assets.ts'
 import type { ListeningAddress } from './running-node.ts'
 import type { Certificates } from './tls/certificates.ts'
-import { VERSION } from '../version.ts'
 
 interface HttpDependencies {
-  readonly scheduler: BackupScheduler | undefined
+  readonly services: RequestServices
   readonly certificates: Certificates | undefined
-  readonly reports: RequestReporter
   readonly clock: Clock
   readonly burst: AcceptBurst
   readonly memory: ProcessMemory
-  readonly stores: StoreService
   /** True for the node of an additional store. */
   readonly isStore: boolean
-}
-
-/** Loads the metrics library on the first scrape. */
-function metricsOf(
-  { backup, cacheBytes: cacheBytesMax }: NodeConfig,
-  node: QuorateNode,
-  budget: MemoryBudget,
-  { scheduler, certificates, memory }: HttpDependencies,
-): NonNullable<HttpAppOptions['metrics']> {
-  let exporter: Promise<MetricsExporter> | undefined
-  return async (meter) => {
-    exporter ??= import('./observability/metrics.ts').then(
-      (module) =>
-        new module.MetricsExporter(async () => ({
-          node: await node.stats(),
-          requests: meter.counts,
-          rejections: meter.rejections,
-          batchItems: meter.batchItems,
-          backup: scheduler && backup && { ...scheduler.reached, everyMs: backup.everyMs },
-          certificates: certificates?.expiries ?? [],
-          cacheBytesMax,
-          memoryLimitBytes: memory.limit.availableBytes(),
-          budget,
-        })),
-    )
-    return (await exporter).render()
-  }
 }
 
 function certifiedOf(connection: object | undefined): { readonly commonName: string } | undefined {
@@ -75,22 +39,16 @@ export function appOf(
   dependencies: HttpDependencies,
 ): HttpApp {
   const { advertise, listen, allowedOrigins = [], tls } = config
-  const { scheduler, certificates, reports, clock, burst, memory, stores, isStore } = dependencies
+  const { services, certificates, clock, burst, memory, isStore } = dependencies
   const proxies = config.trustedProxies && new TrustedProxies(config.trustedProxies)
-  const budget = new MemoryBudget(undefined, BUDGET_LIMITS, memory.isShort)
   const app = buildApp({
-    budget,
+    ...services,
     burst,
     node: node.unrestricted,
     nodeFor: (credentials, caller, onFault, forwardedFor) =>
       node.nodeFor(credentials ?? certifiedOf(caller), proxies?.clientOf(caller, forwardedFor) ?? caller, onFault),
-    backupStatus: () => scheduler?.status,
-    metrics: metricsOf(config, node, budget, dependencies),
-    stores,
-    observer: reports,
     protocolHandler: (host) => openEtcd(host, clock),
     log: logger,
-    versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },
     isLoopback: isLoopback(listen.host),
     allowedHosts: ownUrls(config, isStore).map((url) => new URL(url).hostname),
     // Behind a TLS-terminating proxy, the advertised URL is still the node's own origin.

@@ -39,6 +39,7 @@ import {
   type DurableFacts,
   type Reopening,
 } from './reopening.ts'
+import { requestServices, type RequestServices } from './request-services.ts'
 import { fatalCodeOf } from './restart-policy.ts'
 import { awaitDisk } from './slow-start.ts'
 import { findPreviousCopies } from './previous-copies.ts'
@@ -76,6 +77,7 @@ export interface OpenPorts {
 export interface StartedNode extends Pick<RunningNode, 'failed' | 'close'> {
   readonly node: QuorateNode
   readonly stores: StoreService
+  readonly services: RequestServices
   readonly httpAddress: ListeningAddress | undefined
   readonly peerAddress: ListeningAddress | undefined
   /** Opens the client port and starts scheduled backups. Call it only on the node of an additional store. */
@@ -203,8 +205,15 @@ async function start(
   const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
   const { port } = config.listen
   const stores = new StoreAdmin(new MainStore(node, systemClock), { port, store, startupCheck, metricsOf })
-  const services = { scheduler, certificates, reports, stores, clock, burst, memory, isStore: store !== undefined }
-  const app = http?.appOf(config, node, logger, services)
+  const services = requestServices(config, node, { scheduler, certificates, reports, stores, memory })
+  const app = http?.appOf(config, node, logger, {
+    services,
+    certificates,
+    clock,
+    burst,
+    memory,
+    isStore: store !== undefined,
+  })
   closers.push(async () => app?.server.close())
   await node.start()
   const listen = async (): Promise<void> => {
@@ -215,6 +224,7 @@ async function start(
   return {
     node,
     stores,
+    services,
     listen,
     backupStatus: () => scheduler?.status,
     metrics: async () => app?.metrics(),

@@ -1,19 +1,23 @@
-// The test kit must not hide faults: every public member of the client has the same results and errors in the kit as
-// against a real node, including their classes. A member without a case in parity-cases.ts fails the last test.
+// Every public member of the client has the same results and errors, including their classes, against a real node, the
+// test kit, an embedded node and a worker. A member without a case in parity-cases.ts fails the last test.
 import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Client, op } from '../../src/client/index.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
-import { startNode } from '../../src/server/start-node.ts'
+import { startNode } from '../../src/server/embed/start.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { CASES, each, seed } from './parity-cases.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-parity-'))
+/** The default owner of locks, which the kit replaces. */
+const processName = `${hostname().slice(0, 64)} pid ${process.pid}`
+const THREADS = ['main', 'worker']
 let kit
 let real
+let embedded
 beforeAll(async () => {
   kit = await testCluster({ nodes: 1 })
   const addresses = {
@@ -24,9 +28,13 @@ beforeAll(async () => {
   }
   const flags = { name: 'n1', 'data-dir': join(directory, 'data'), 'ballast-size': '0', ...addresses }
   real = await startNode(loadConfig({ flags, env: {} }).config, pino({ level: 'silent' }))
+  const settings = { 'log-level': 'silent', advertise: addresses.advertise }
+  embedded = await Promise.all(
+    THREADS.map((thread) => startNode({ dataDir: join(directory, thread), thread, settings })),
+  )
 })
 afterAll(async () => {
-  await Promise.all([kit.close(), real.close()])
+  await Promise.all([kit, real, ...embedded].map((one) => one.close()))
   rmSync(directory, { recursive: true })
 })
 
@@ -35,7 +43,8 @@ const members = new Set(Object.keys(op).map((name) => `op.${name}`))
 
 function noteMembers(object) {
   for (let one = Object.getPrototypeOf(object); one !== null; one = Object.getPrototypeOf(one)) {
-    const { name } = one.constructor
+    // The client of an embedded node is a subclass.
+    const { name } = one instanceof Client ? Client : one.constructor
     if (name in globalThis) return
     for (const key of Reflect.ownKeys(one)) {
       const symbol = Object.getOwnPropertyNames(Symbol).find((known) => Symbol[known] === key)
@@ -76,10 +85,10 @@ function overwriteValues(result) {
   for (const part of Object.values(result)) overwriteValues(part)
 }
 
-async function observe(endpoints, mode, name, call) {
-  const options = { endpoints, timeoutMs: 60_000, followAdvertised: false, sessions: mode !== 'without a session' }
-  await using client = new Client(options, { processName: 'test' })
-  await using observer = new Client(options)
+async function observe(connect, mode, name, call) {
+  const options = { timeoutMs: 60_000, followAdvertised: false, sessions: mode !== 'without a session' }
+  await using client = connect(options)
+  await using observer = connect(options)
   const prefix = `${mode}/${name}/`
   const revision = await seed(client, prefix)
   // Calls that start in one turn of the event loop share a request. The deletion changes no revision.
@@ -106,9 +115,15 @@ const ALL = Object.entries(CASES).flatMap(([owner, cases]) =>
 
 describe.each(['alone', 'in a batch', 'without a session'])('%s', (mode) => {
   it.each(ALL)('%s', async (name, call) => {
-    const [inKit, inNode] = await Promise.all(
-      [kit.endpoints, `http://127.0.0.1:${real.httpAddress.port}`].map((urls) => observe(urls, mode, name, call)),
+    const [inKit, inNode, ...inEmbedded] = await Promise.all(
+      [
+        (options) => new Client({ ...options, endpoints: kit.endpoints }, { processName }),
+        (options) => new Client({ ...options, endpoints: `http://127.0.0.1:${real.httpAddress.port}` }),
+        // The other modes would repeat what the kit and the real node show about the same two transports.
+        ...(mode === 'alone' ? embedded : []).map((node) => (options) => node.client(options)),
+      ].map((connect) => observe(connect, mode, name, call)),
     )
+    for (const [at, one] of inEmbedded.entries()) expect(one, `in the ${THREADS[at]} thread`).toEqual(inNode)
     // The exporter starts timers that cannot be stopped, so the kit rejects this call.
     if (name === 'Client.metrics') expect(inKit.result).toMatchObject({ fields: { code: 'NOT_FOUND' } })
     else expect(inKit).toEqual(inNode)

@@ -12,11 +12,18 @@ import { ClientStores, locationsOf } from './client-stores.ts'
 
 const POLL_MS = 200
 
+interface WantedStore {
+  readonly name: string
+  readonly isSharded: boolean
+  /** The client is that of an embedded node. */
+  readonly isEmbedded: boolean
+}
+
 /** Returns each shard, or the single store. Waits while any of them is bootstrapping. */
 export async function findStores(
   core: ClientCore,
   configured: readonly string[],
-  { name, isSharded }: { readonly name: string; readonly isSharded: boolean },
+  { name, isSharded, isEmbedded }: WantedStore,
   { timeoutMs, signal }: CallOptions,
 ): Promise<readonly ExpectedStore[]> {
   const { timing, endpoints, store } = core.context
@@ -25,6 +32,11 @@ export async function findStores(
   do {
     const locations = locationsOf(await stores.locate(name, { timeoutMs: deadline.stepMs, signal }))
     checkSharding(name, locations, isSharded)
+    if (isEmbedded && name !== MAIN_STORE)
+      throw argumentError(
+        'BAD_PARAMETER',
+        `an embedded node serves only the store main; use new Client({ endpoints }).${isSharded ? 'shards' : 'store'}('${name}'), with the URLs of members that run quorate serve`,
+      )
     if (locations.every(({ phase }) => phase === 'running')) {
       // A client never verifies or removes its configured endpoints, so discovered addresses are passed on only if all
       // configured ones are failing.

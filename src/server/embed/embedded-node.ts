@@ -1,6 +1,6 @@
 // The handle that `startNode` returns for an embedded node. With the option `reuse`, several handles share one node.
 import { Client } from '../../client/client.ts'
-import type { ClientPorts } from '../../client/open-core.ts'
+import { EMBEDDED_PORTS, type ClientPorts } from '../../client/open-core.ts'
 import type { ClientOptions } from '../../client/options/options.ts'
 import type { Transport } from '../../client/connection/transport.ts'
 import type { ListeningAddress } from '../running-node.ts'
@@ -37,9 +37,13 @@ export class EmbeddedNode implements AsyncDisposable {
     return this.#supervisor.failed
   }
 
-  /** Creates a client of this node. It uses no sockets, unless the node runs in a worker thread. */
+  /**
+   * Creates a client of this node. It uses no sockets, unless the node runs in a worker thread. It cannot open
+   * additional stores.
+   */
   client(options: Omit<ClientOptions, 'endpoints'> = {}): Client {
     const { endpoint: endpoints, ...parts } = this.#supervisor.connect()
+    EMBEDDED_PORTS.add(parts)
     const client = new TrackedClient({ followAdvertised: false, ...options, endpoints }, parts, this.#clients)
     this.#clients.add(client)
     return client

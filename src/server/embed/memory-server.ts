@@ -10,7 +10,7 @@ import { Responder, type NodeFor, type ResponderLog } from '../http/responses/re
 import { RequestMeter } from '../http/responses/request-meter.ts'
 import type { HttpAppOptions } from '../http/app.ts'
 import { StreamRegistry } from '../http/connections/streams.ts'
-import type { HttpContext } from '../http/context.ts'
+import type { HttpContext, HttpServices } from '../http/context.ts'
 import type { FlatHeaders, HttpConnection, HttpReply, HttpRequest } from '../http/exchange.ts'
 import { Dispatcher } from '../http/ingress/dispatcher.ts'
 import { RenewalGate } from '../http/connections/renewal-gate.ts'
@@ -34,7 +34,7 @@ export interface ServedRequest {
   hangUp(): void
 }
 
-type SharedOptions = 'versions' | 'backupStatus' | 'metrics' | 'stores' | 'newLeaseId' | 'onAssertionFailure' | 'wallMs'
+type SharedOptions = keyof HttpServices | 'budget' | 'meter' | 'newLeaseId' | 'onAssertionFailure' | 'wallMs'
 
 export interface MemoryServerOptions extends Pick<HttpAppOptions, SharedOptions> {
   readonly node: QuorateNode
@@ -68,14 +68,14 @@ export class MemoryServer {
       nodeFor,
       log,
       onAssertionFailure,
-      budget: new MemoryBudget(after),
+      budget: options.budget ?? new MemoryBudget(after),
     })
     this.#renewals = new RenewalGate(after, wallMs)
     const context = {
       responder,
       streams: this.#streams,
       renewals: this.#renewals,
-      meter: new RequestMeter(),
+      meter: options.meter ?? new RequestMeter(),
       eventEncoders: createEventEncoders(),
       services: options,
       newLeaseId,

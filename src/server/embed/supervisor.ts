@@ -6,7 +6,6 @@ import type { NodeConfig } from '../config/index.ts'
 import { deferred, type Deferred } from '../../lib/deferred.ts'
 import { codeOf, shouldRestart } from '../restart-policy.ts'
 import { startWith, type ListeningAddress, type OpenPorts, type StartedNode } from '../start-node.ts'
-import { VERSION } from '../../version.ts'
 import { MemoryServer } from './memory-server.ts'
 import { MemoryHttp } from './memory-http.ts'
 
@@ -30,12 +29,11 @@ export class InProcessSupervisor {
 
   async start(): Promise<void> {
     const started = await startWith(this.#config, this.#log, this.#ports)
-    const versions = { release: VERSION, node: process.version }
     // A restart must keep a port that the system has chosen, because clients know it.
     const { listen } = this.#config
     this.#config = { ...this.#config, listen: { ...listen, port: started.httpAddress?.port ?? listen.port } }
     this.#started = started
-    this.#server = new MemoryServer({ node: started.node, stores: started.stores, logger: this.#log, versions })
+    this.#server = new MemoryServer({ ...started.services, node: started.node, logger: this.#log })
     void started.failed.then((error) => this.#onStopped(started, error))
   }
 

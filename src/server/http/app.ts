@@ -28,7 +28,7 @@ import { HostPolicy, RequestGuard } from './ingress/guard.ts'
 import type { ProtocolHandler, ProtocolHost, ProtocolHandlerFactory } from './protocol-handler.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { ProtocolErrors } from './responses/protocol-errors.ts'
-import { RequestMeter, RequestRecord, type RequestObserver } from './responses/request-meter.ts'
+import { RequestMeter, RequestRecord } from './responses/request-meter.ts'
 import { StreamRegistry } from './connections/streams.ts'
 import { WatchConnections } from './connections/watch-connections.ts'
 import { authorityOf } from './parsing/target.ts'
@@ -40,7 +40,8 @@ export interface HttpAppOptions extends HttpServices {
   /** Applies a client's permissions to the node. */
   readonly nodeFor: NodeFor
   readonly log: FastifyBaseLogger
-  readonly observer?: RequestObserver
+  /** Defaults to a new meter without an observer. */
+  readonly meter?: RequestMeter
   /** Whether the server will listen on a loopback address. */
   readonly isLoopback: boolean
   /**
@@ -109,7 +110,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
     connections.isClosing ? connections.expired(socket) : protocolErrors.onRequestTimeout(socket)
   const abort = responder.abort.bind(responder)
   const acceptor = options.tls && new TlsAcceptor(options.tls, options.log, { onRequestTimeout, abort })
-  const meter = new RequestMeter(options.observer)
+  const meter = options.meter ?? new RequestMeter()
   const protocolHandler = options.protocolHandler?.(protocolHostOf(options, responder, meter))
   const connections = new ClientConnections({
     server: server.server,

@@ -1,8 +1,9 @@
 // `startNode` with options: an embedded node in the application's own thread.
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { ConfigError, createLogger, loadConfig, startNode } from '../../../src/index.ts'
 import { countHeld } from '../../support/memory.ts'
 import { claimBlock } from '../../support/real-cluster.ts'
@@ -163,4 +164,29 @@ test('accepts a full configuration with a logger', async () => {
   expect(node.httpAddress.port).toBeGreaterThan(0)
   expect(node.peerAddress.port).toBeGreaterThan(0)
   await node.close()
+})
+
+test('an in-memory client sees the backups, and its requests are counted and traced like all others', async () => {
+  // Backups need a child process, which cannot load the sources.
+  const built = await import(new URL('../../../dist/bundle/index.js', import.meta.url).href)
+  const settings = { 'backup-to': await mkdtemp(join(folder, 'backups-')) }
+  await using node = await built.startNode({
+    dataDir: join(folder, 'monitored'),
+    listen: '127.0.0.1:0',
+    logger,
+    settings,
+  })
+  const client = node.client({ timeoutMs: 60_000 })
+  await expect.poll(async () => (await client.status()).backup).toBeDefined()
+
+  const routes = []
+  const trace = ({ route }) => void routes.push(route)
+  subscribe('quorate:request', trace)
+  onTestFinished(() => void unsubscribe('quorate:request', trace))
+  const url = `http://127.0.0.1:${node.httpAddress.port}`
+  await client.cluster()
+  expect(routes).toContain('/v1/cluster')
+  await (await fetch(`${url}/v1/cluster`)).text()
+  for (const metrics of [await client.metrics(), await (await fetch(`${url}/metrics`)).text()])
+    expect(metrics).toMatch(/^quorate_\w+_total\{.*route="\/v1\/cluster".*\} 2$/m)
 })

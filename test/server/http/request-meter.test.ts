@@ -1,5 +1,6 @@
 // Request counters and latency on the fast path and on Node's server, and the reporting of slow requests.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { RequestMeter } from '../../../src/server/http/responses/request-meter.ts'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { eventually, expectInjectedProblem, listenApp, openApp } from './harness.ts'
@@ -17,7 +18,7 @@ const countsIn = (meter) =>
 async function measuredApp(observer, usesFastPath = true) {
   let meter
   const fixture = await listenApp({
-    observer,
+    meter: new RequestMeter(observer),
     usesFastPath,
     metrics: (its) => {
       meter = its

@@ -1,0 +1,72 @@
+// What a node's request handlers use besides the node. The HTTP port and the in-memory server of an embedded node share
+// one instance, so that all clients get the same responses, and count toward the same metrics and memory budget.
+import type { BackupScheduler } from '../backup/schedule/scheduler.ts'
+import type { QuorateNode } from '../node/quorate-node.ts'
+import { VERSION } from '../version.ts'
+import { BUDGET_LIMITS } from './budget/limits.ts'
+import { MemoryBudget } from './budget/memory-budget.ts'
+import type { NodeConfig } from './config/index.ts'
+import { ETCD_VERSION } from './etcd/version.ts'
+import type { HttpServices, MetricsSource } from './http/context.ts'
+import { RequestMeter, type RequestObserver } from './http/responses/request-meter.ts'
+import type { StoreService } from './http/store-service.ts'
+import type { ProcessMemory } from './memory-limit.ts'
+import type { MetricsExporter } from './observability/metrics.ts'
+import type { Certificates } from './tls/certificates.ts'
+
+export interface RequestServices extends HttpServices {
+  readonly budget: MemoryBudget
+  readonly meter: RequestMeter
+}
+
+interface ServiceDependencies {
+  readonly scheduler: BackupScheduler | undefined
+  readonly certificates: Certificates | undefined
+  readonly reports: RequestObserver
+  readonly memory: ProcessMemory
+  readonly stores: StoreService
+}
+
+export function requestServices(
+  config: NodeConfig,
+  node: QuorateNode,
+  dependencies: ServiceDependencies,
+): RequestServices {
+  const { scheduler, reports, memory, stores } = dependencies
+  const budget = new MemoryBudget(undefined, BUDGET_LIMITS, memory.isShort)
+  return {
+    budget,
+    meter: new RequestMeter(reports),
+    backupStatus: () => scheduler?.status,
+    metrics: metricsOf(config, node, budget, dependencies),
+    stores,
+    versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },
+  }
+}
+
+/** Loads the metrics library on the first scrape. */
+function metricsOf(
+  { backup, cacheBytes: cacheBytesMax }: NodeConfig,
+  node: QuorateNode,
+  budget: MemoryBudget,
+  { scheduler, certificates, memory }: ServiceDependencies,
+): MetricsSource {
+  let exporter: Promise<MetricsExporter> | undefined
+  return async (meter) => {
+    exporter ??= import('./observability/metrics.ts').then(
+      (module) =>
+        new module.MetricsExporter(async () => ({
+          node: await node.stats(),
+          requests: meter.counts,
+          rejections: meter.rejections,
+          batchItems: meter.batchItems,
+          backup: scheduler && backup && { ...scheduler.reached, everyMs: backup.everyMs },
+          certificates: certificates?.expiries ?? [],
+          cacheBytesMax,
+          memoryLimitBytes: memory.limit.availableBytes(),
+          budget,
+        })),
+    )
+    return (await exporter).render()
+  }
+}
