@@ -83,7 +83,8 @@ function decideJob(
   }
   const waiting = left.filter((task) => slotsByWorker.attemptsOf(task).length === 0)
   for (const task of waiting) if (slotsByWorker.hasRoom) assign(task)
-  if (waiting.length > 0 || !slotsByWorker.hasRoom) return decisions
+  // A task that waits for a particular worker must not prevent a second attempt of the straggler that occupies it.
+  if (decisions.length > 0 || !slotsByWorker.hasRoom) return decisions
   const slowMs = slowMsOf(tasks)
   for (const task of left) {
     const attempts = slotsByWorker.attemptsOf(task)
@@ -100,7 +101,10 @@ function errorOf({ failures, tries, name }: TaskState, attempts: number): string
   const all = [...failures.values()]
   const final = all.find(({ isFinal }) => isFinal)
   if (final !== undefined) return final.message
-  if (all.length >= attempts) return `${all.at(-1)!.message}; it was tried ${all.length} times`
+  if (all.length >= attempts) {
+    const workers = new Set(all.map(({ workerName, worker }) => workerName ?? `worker ${worker}`))
+    return `${all.at(-1)!.message}; it was tried ${all.length} times, on ${[...workers].join(' and ')}`
+  }
   if (tries < TRIES_MAX) return undefined
   return `the task ${name} was assigned ${tries} times, but its workers exited or its output was lost. It may be running out of memory`
 }
@@ -143,15 +147,18 @@ class WorkerSlots {
   }
 
   /**
-   * Takes a slot on the worker with the most free slots, avoiding workers on which the task has failed. Ties are broken
-   * by worker id, which is random. Without this tie-break, tasks that arrive one at a time would all go to the oldest
-   * worker, which is probably the master.
+   * Takes a slot on the worker with the most free slots. A task waits for one of the workers on which it has failed
+   * least often, because a broken worker is always free and would use up its attempts.
+   *
+   * Ties are broken by worker id, which is random. Without this tie-break, tasks that arrive one at a time would all go
+   * to the oldest worker, which is probably the master.
    */
   take(task: TaskState): string | undefined {
-    const failedAt = new Set([...task.failures.values()].map(({ worker }) => worker))
-    const rank = ([id, free]: readonly [string, number]): number => free - (failedAt.has(id) ? 1_000_000 : 0)
-    const able = [...this.#free].filter(([id, free]) => free > 0 && !task.given.has(id))
-    const [best] = able.sort((a, b) => rank(b) - rank(a) || (a[0] < b[0] ? -1 : 1))
+    const failures = [...task.failures.values()]
+    const failuresOn = (id: string): number => failures.filter(({ worker }) => worker === id).length
+    const fewest = Math.min(...[...this.#free.keys()].map(failuresOn))
+    const able = [...this.#free].filter(([id, free]) => free > 0 && !task.given.has(id) && failuresOn(id) === fewest)
+    const [best] = able.sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1))
     if (best === undefined) return undefined
     this.#free.set(best[0], best[1] - 1)
     return best[0]

@@ -31,10 +31,11 @@ export interface MasterView {
 export async function campaign(pool: WorkerPool, view: MasterView, signal: AbortSignal): Promise<void> {
   const { master } = namesOf(pool)
   const owner = `${hostname().slice(0, 64)}:${process.pid}`
+  const unpublished = new WeakSet<JobState>()
   while (!signal.aborted) {
     const lock = await retryUntilDone(signal, () => pool.client.lock(master, { ttlMs: TIMES.lockTtlMs, owner, signal }))
     try {
-      await new Master(pool, view, lock).lead(AbortSignal.any([signal, lock.signal]))
+      await new Master(pool, view, lock, unpublished).lead(AbortSignal.any([signal, lock.signal]))
     } catch (error) {
       // Losing the lock is not an error: another master takes over.
       if (!lock.signal.aborted && !isRejectedByFence(error)) throw error
@@ -54,11 +55,15 @@ class Master {
   readonly #names: ReturnType<typeof namesOf>
   /** When this master first saw each attempt, by the revision of its key. */
   readonly #seenMs = new Map<number, number>()
+  /** The jobs whose result this process has failed to publish, also in earlier terms. */
+  readonly #unpublished: WeakSet<JobState>
+  #isResigning = false
   #assigned = 0
   /** Revision of this master's last write. The mirror must reach it before the next decision. */
   #revision = 0
 
-  constructor(pool: WorkerPool, view: MasterView, lock: Lock) {
+  constructor(pool: WorkerPool, view: MasterView, lock: Lock, unpublished: WeakSet<JobState>) {
+    this.#unpublished = unpublished
     this.#pool = pool
     this.#view = view
     this.#lock = lock
@@ -80,6 +85,7 @@ class Master {
         const decisions = decide(state, (attempt) => now - this.#firstSeen(attempt, now))
         await Promise.all(decisions.map((decision) => retryUntilDone(signal, () => this.#execute(decision))))
       }
+      if (this.#isResigning) return
       await changes.after(count, TIMES.pollMs, signal)
     }
   }
@@ -143,6 +149,12 @@ class Master {
       )
     } catch (error) {
       if (error instanceof JobError) return this.#close(job, { phase: 'failed', error: error.message })
+      if (!this.#unpublished.has(job)) {
+        // This machine may be at fault. The lock is fair, so every other process tries before this one does again.
+        this.#unpublished.add(job)
+        this.#isResigning = true
+        return
+      }
       // Cancel the job instead of removing its files here, because this master may have been replaced in the meantime.
       // The master that sees the cancellation removes the files.
       return this.#cancel(job, `the result cannot be moved to the output directory: ${messageOf(error)}`)

@@ -111,6 +111,8 @@ export interface AssignmentRecord {
 
 export interface FailureRecord {
   readonly worker: string
+  /** Its host and process id. Workers before 0.11.0 omit it. */
+  readonly workerName?: string
   readonly message: string
   readonly isFinal: boolean
 }

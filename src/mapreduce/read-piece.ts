@@ -35,7 +35,8 @@ export function readPiece(path: string, piece: InputPiece, encoding?: string): P
   const name = shownName(piece[0])
   const file = openSync(fileOf(path), 'r')
   try {
-    if (fstatSync(file).size < to) throw new JobError(`${name} was truncated after the job started`)
+    // Another machine may have a complete copy of an input outside the shared directory.
+    if (fstatSync(file).size < to) throw new JobError(`${name} was truncated after the job started`, { isFinal: false })
     // Read one byte earlier to see whether a line starts exactly at `from`.
     const before = Math.min(from, 1)
     const head = readAt(file, from - before, to - from + before)

@@ -1,5 +1,6 @@
 // Records the outcomes of a worker's attempts in the store. A report is accepted only while the task is still assigned
 // to this worker.
+import { hostname } from 'node:os'
 import { op, when, type Compare } from '../client/index.ts'
 import { retryUntilDone } from './retry.ts'
 import { namesOf, type DoneRecord, type FailureRecord, type WorkerPool } from './pool.ts'
@@ -52,7 +53,8 @@ export class AttemptReporter {
     const { job, task, given } = attempt
     const { message, isFinal } = failure
     const short = message.length <= MESSAGE_MAX ? message : `${message.slice(0, MESSAGE_MAX)}…`
-    const record: FailureRecord = { worker: given.worker, message: short, isFinal }
+    const workerName = `${hostname()} (pid ${process.pid})`
+    const record: FailureRecord = { worker: given.worker, workerName, message: short, isFinal }
     const key = this.#names.failed(job.id, task.name, given.attempt)
     const steps = [op.put(key, JSON.stringify(record)), op.delete(this.#givenKey(attempt))]
     await retryUntilDone(signal, () =>

@@ -1,4 +1,5 @@
 // Tests the master's scheduling decisions for given pool states.
+import fc from 'fast-check'
 import { beforeEach, expect, test } from 'vitest'
 import { decide } from '../../src/mapreduce/decide.ts'
 import { namesOf } from '../../src/mapreduce/pool.ts'
@@ -122,7 +123,54 @@ test('retries a failed task on another worker, and fails the job after the last 
   failed('map-00000', '1', 'a')
   expect(decisions()).toEqual(['give map-00000 to b'])
   failed('map-00000', '2', 'b')
-  expect(decisions()).toEqual(['fail j map threw; it was tried 2 times'])
+  expect(decisions()).toEqual(['fail j map threw; it was tried 2 times, on worker a and worker b'])
+})
+
+test('a failed task waits for a busy worker, and returns to the first one only if no other remains', () => {
+  put(names.job('j'), JOB)
+  worker('a')
+  worker('b')
+  give('map-00001', 'b')
+  failed('map-00000', '1', 'a')
+  expect(decisions()).toEqual([])
+  state.apply(names.worker('b'), undefined, true)
+  expect(decisions()).toEqual(['give map-00000 to a'])
+})
+
+test('a task that waits for a worker does not prevent a second attempt of the straggler there', () => {
+  put(names.job('j'), { ...JOB, maps: 3 })
+  worker('a')
+  worker('b')
+  failed('map-00000', '1', 'a')
+  give('map-00001', 'b')
+  done('map-00002')
+  expect(decisions(() => 60_000)).toEqual(['give map-00001 to a'])
+})
+
+test('a job finishes under any schedule if it has more attempts than broken workers', () => {
+  const slots = fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 3 })
+  fc.assert(
+    fc.property(slots, slots, fc.infiniteStream(fc.nat()), (healthy, broken, choices) => {
+      const choose = (items) => items[choices.next().value % items.length]
+      state = new PoolState({ id: 'pool' })
+      put(names.job('j'), { ...JOB, maps: 8, reducers: 3, attempts: broken.length + 1 })
+      for (const [at, count] of healthy.entries()) worker(`healthy${at}`, count)
+      for (const [at, count] of broken.entries()) worker(`broken${at}`, count)
+      const running = new Set()
+      while (decisions()[0] !== 'finish j') {
+        for (const decision of decide(state, () => choose([0, 60_000]))) {
+          expect(decision.kind).toBe('give')
+          give(decision.task.name, decision.worker)
+          running.add(decision)
+        }
+        const ended = choose([...running])
+        running.delete(ended)
+        state.apply(names.given('j', ended.task.name, ended.worker), undefined, true)
+        if (ended.worker.startsWith('healthy')) done(ended.task.name)
+        else failed(ended.task.name, String(revision), ended.worker)
+      }
+    }),
+  )
 })
 
 test('does not retry a permanent failure', () => {

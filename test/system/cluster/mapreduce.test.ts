@@ -1,7 +1,7 @@
 // Tests jobs whose processes are killed: a worker in the middle of a task that is also the master, the command that
 // started the job, and a worker whose outputs are lost with it.
 import { spawn } from 'node:child_process'
-import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { copyFileSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -107,7 +107,7 @@ test('each word is counted once, even though the master, its tasks and the comma
   const failing = begin('broken.mjs', 'other', '--attempts', '2')
   expect(await failing.ended).toBe(1)
   expect(failing.output).toMatch(
-    /^error: the job failed: map threw at input\/a story.txt, line 2: Error: a fox \(broken.mjs:3\); it was tried 2 times\n$/,
+    /^error: the job failed: map threw at input\/a story.txt, line 2: Error: a fox \(broken.mjs:3\); it was tried 2 times, on \S+ \(pid \d+\)\n$/,
   )
   const cancelled = begin('words.mjs', 'other', '--split-size', '10')
   await until('the job has its folder', () => filesOf(folder).some((name) => name.startsWith('.other.')))
@@ -118,6 +118,19 @@ test('each word is counted once, even though the master, its tasks and the comma
   expect(await second.ended).toBe(0)
   expect(filesOf(folder)).toEqual([...before, 'result'].sort(byText))
   expect(await client.count({ prefix: `${prefix}workers/` })).toBe(0)
+})
+
+test('a job finishes although its master, which also runs tasks, has lost the shared directory', async () => {
+  const [unmounted, folder] = [directoryWith(), directoryWith({ 'words.mjs': WORDS, 'input/a': 'a b\n'.repeat(3) })]
+  const broken = start(unmounted, 'worker', '--tasks', '2')
+  await until('the broken worker is the master', async () => {
+    return broken.output.includes('ready') && Boolean((await client.lockInfo(`${poolOf(unmounted)}master`)).holder)
+  })
+  copyFileSync(join(unmounted, '.quorate-mapreduce'), join(folder, '.quorate-mapreduce'))
+  const flags = ['--tasks', '1', '--split-size', '4', '--reducers', '1', '--output', 'result']
+  const command = start(folder, 'mapreduce', 'words.mjs', 'input', ...flags)
+  expect(await command.ended, command.output).toBe(0)
+  expect(readFileSync(join(folder, 'result/part-00001'), 'utf8')).toBe('a\t3\nb\t3\n')
 })
 
 /** Records each call, and blocks on one input while the file `hold` exists. */
