@@ -38,7 +38,8 @@ function withDirectory(path: string, use: (realPath: string) => boolean): boolea
     return use(join(fs.realpathSync(dirname(path)), basename(path)))
   } catch (error) {
     const { syscall, code } = error as NodeJS.ErrnoException
-    if (syscall !== undefined || code === 'ERR_ACCESS_DENIED') return false
+    // Yarn keeps packages in read-only archives, whose errors have no `syscall`.
+    if (syscall !== undefined || code === 'ERR_ACCESS_DENIED' || code === 'EROFS') return false
     throw error
   }
 }

@@ -5,7 +5,9 @@ import { decoded } from './encoding.ts'
 const BYTES = /([\uDC80-\uDCFF])/u
 const CHARACTER_BYTES = [1, 2, 3, 4]
 
-export function nameOf(bytes: Buffer): string {
+/** Under Yarn's Plug'n'Play, `realpath` returns a string even if it is asked for bytes. */
+export function nameOf(bytes: Buffer | string): string {
+  if (typeof bytes === 'string') return bytes
   const whole = decoded(bytes)
   if (whole !== undefined) return whole
   let name = ''

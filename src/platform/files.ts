@@ -1,6 +1,7 @@
 // The differences between operating systems in syncing, linking and locking files.
 import { constants, promises as fs } from 'node:fs'
 import { IS_LINUX, IS_WINDOWS } from './os.ts'
+import { syncHandle } from './sync-handle.ts'
 
 /** The flag with which every write reaches the device. On macOS, O_DSYNC does not, but libuv's fdatasync does. */
 export const DURABLE_FLAG = IS_LINUX ? constants.O_DSYNC : undefined
@@ -21,7 +22,7 @@ export async function syncFile(path: string): Promise<void> {
   if (IS_WINDOWS) await fs.chmod(path, 0o600)
   const file = await fs.open(path, IS_WINDOWS ? 'r+' : 'r')
   try {
-    await file.datasync()
+    await syncHandle(file, 'data')
   } finally {
     await file.close()
   }

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { Stats } from 'node:fs'
 import { open, readdir, readlink, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
+import { syncHandle } from '../../platform/sync-handle.ts'
 import { removeOnExit } from '../../platform/temporary-files.ts'
 import { syncParent } from '../../storage/make-directories.ts'
 import { CommandFailure, EXIT, usageError } from './output.ts'
@@ -50,7 +51,7 @@ export async function replaceFile<T>(
     // Unlike write, writeFile continues after a short write until the chunk is written or the disk is full.
     const result = await fill((chunk) => handle.writeFile(chunk))
     if (keepsPermissions && existing) await inheritPermissions(handle, existing)
-    await handle.sync()
+    await syncHandle(handle)
     await handle.close()
     await verify?.(temporary)
     await rename(temporary, target)

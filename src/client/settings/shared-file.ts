@@ -5,6 +5,7 @@
 // temporary file, so its rename fails, and it starts again.
 import { promises as fs } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
+import { syncHandle } from '../../platform/sync-handle.ts'
 import { setTimeout } from '../connection/real-timers.ts'
 
 /** A writer that has lost to another pauses for a random time, up to `pauseMs` times the number of its attempts. */
@@ -48,7 +49,7 @@ async function replace(given: string, update: Update): Promise<boolean> {
     const text = update(await readSharedFile(given))
     if (text === undefined) return true
     await handle.writeFile(text)
-    await handle.sync()
+    await syncHandle(handle)
     await fs.rename(join(directory, temporary), path)
     return true
   } catch (error) {
