@@ -6,6 +6,7 @@ import { registerBackupCommands } from './backup/backup-commands.ts'
 import { registerDataCommands } from './data-commands.ts'
 import { registerDev } from './dev/dev.ts'
 import { processIo, type DataIo } from './shared/data-io.ts'
+import { checkDroppedArguments } from './shared/dropped-arguments.ts'
 import { checkHelpFlags } from './shared/help-flags.ts'
 import { withJsonStderr } from './shared/json-stderr.ts'
 import { withPathParsers } from './shared/data-options.ts'
@@ -87,6 +88,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   })
   try {
     checkHelpFlags(program, argv)
+    checkDroppedArguments(program, argv, io)
     await program.parseAsync([...argv], { from: 'user' })
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error

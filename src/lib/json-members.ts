@@ -39,3 +39,21 @@ export function countMembers(document: unknown): number {
   const own = Array.isArray(document) ? 0 : values.length
   return values.reduce<number>((sum, value) => sum + countMembers(value), own)
 }
+
+/** Returns the names that occur more than once in the same object, at any depth. `text` must be valid JSON. */
+export function repeatedMembers(text: string): string[] {
+  const repeated = new Set<string>()
+  const objects: Set<string>[] = []
+  let previous = ''
+  for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}:]/g)) {
+    if (token === '{') objects.push(new Set())
+    else if (token === '}') objects.pop()
+    else if (token === ':') {
+      const [name, names] = [JSON.parse(previous) as string, objects.at(-1)!]
+      if (names.has(name)) repeated.add(name)
+      names.add(name)
+    }
+    previous = token
+  }
+  return [...repeated]
+}

@@ -8,3 +8,5 @@ export function parseUrl(text: string, base?: string): URL | undefined {
     return undefined
   }
 }
+
+export const isBucket = (place: string): boolean => place.startsWith('s3://')

@@ -6,6 +6,7 @@ import { registerDataCommands } from '../../src/cli/data-commands.ts'
 import { registerMapReduce } from '../../src/cli/mapreduce/mapreduce-commands.ts'
 import type { DataIo, OutputStream } from '../../src/cli/shared/data-io.ts'
 import { withPathParsers } from '../../src/cli/shared/data-options.ts'
+import { checkDroppedArguments } from '../../src/cli/shared/dropped-arguments.ts'
 import { checkHelpFlags } from '../../src/cli/shared/help-flags.ts'
 import { withJsonStderr } from '../../src/cli/shared/json-stderr.ts'
 import type { StopSignal } from '../../src/cli/shared/signals.ts'
@@ -74,6 +75,7 @@ export async function run(args: readonly string[], options: RunOptions = {}): Pr
     const program = programFor(held.io, (text) => (stderr += text))
     formatUsageErrors(program, args.includes('--json'))
     checkHelpFlags(program, args)
+    checkDroppedArguments(program, args, held.io)
     await program.parseAsync([...args], { from: 'user' })
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error

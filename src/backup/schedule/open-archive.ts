@@ -1,6 +1,7 @@
 // Opens an archive from settings or command-line arguments.
 import { messageOf } from '../../lib/errors.ts'
 import { hasCredentials, withoutSecrets } from '../../lib/secrets.ts'
+import { isBucket } from '../../lib/url.ts'
 import { readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { Archive } from './archive.ts'
@@ -25,7 +26,7 @@ export interface OpenArchiveOptions {
   readonly driveFile?: string
 }
 
-export const isBucket = (backend: string): boolean => backend.startsWith('s3://')
+export { isBucket }
 
 export async function openArchive(options: OpenArchiveOptions): Promise<Archive> {
   const { to, keyFile, signal, writer = '', driveFile } = options

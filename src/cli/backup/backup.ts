@@ -17,16 +17,7 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { isStdout, rejectStream, replaceFile } from '../shared/files.ts'
 import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
-import {
-  CommandFailure,
-  EXIT,
-  printable,
-  reportError,
-  warn,
-  writeJson,
-  writeOrFail,
-  usageError,
-} from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, reportError, writeJson, writeOrFail, usageError } from '../shared/output.ts'
 import { withProgress, ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { shownFile, suggestedCommand } from '../shared/suggested-command.ts'
@@ -143,8 +134,6 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
         restoreBackup(destination, await openBackup(io, 'test-restored', file, keyList)),
       )
     const { keys, revision, clusterId, takenAtMs, release, digest, members } = preamble
-    if (options.cluster !== undefined)
-      await warn(io, options, '--cluster was ignored, because it selects only scheduled backups')
     const takenAt = new Date(takenAtMs).toISOString()
     if (options.json === true)
       await writeJson(io, { ok: true, store, keys, revision, clusterId, takenAt, release, digest, members })

@@ -1,12 +1,13 @@
 // `quorate add`, `append`, `txn` and `compact`.
 import { readFile } from 'node:fs/promises'
 import { messageOf } from '../../lib/errors.ts'
+import { repeatedMembers } from '../../lib/json-members.ts'
 import { withoutUndefined } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { decodeFileText, FileTextError } from '../../lib/file-text.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { AddCommandOptions, CommonOptions, NoteCommandOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, warnOfMistake, writeJson } from '../shared/output.ts'
 import { readStdin } from './read-stdin.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'
 
@@ -44,7 +45,10 @@ export const append = (io: DataIo, key: string, value: string, options: AddComma
 /** Exits with 4 if the comparisons failed, so that scripts can branch on the result. */
 export const txn = (io: DataIo, file: string, options: CommonOptions & NoteCommandOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    const document = documentOf(await contentOf(io, file, signal), file)
+    const bytes = await contentOf(io, file, signal)
+    const document = documentOf(bytes, file)
+    for (const name of repeatedMembers(decodeFileText(bytes)))
+      await warnOfMistake(io, options, `the field ${JSON.stringify(name)} is repeated, and only its last value is used`)
     const response = await client.txnDocument(document, { signal, note: options.note })
     await write(
       io.stdout,

@@ -2,6 +2,7 @@
 import { Option, type Command } from 'commander'
 import { SETTING_NAMES, settingOf, variableOf, type Setting } from '../../server/config/settings.ts'
 import { showQuantity } from '../../server/config/units.ts'
+import { argumentWarnings } from '../shared/dropped-arguments.ts'
 
 const EXIT_USAGE = 2
 
@@ -45,7 +46,7 @@ export function registerServe(program: Command): void {
     if (setting.formerly !== undefined) command.addOption(optionFor(setting.formerly, setting).hideHelp())
   }
   command.action(async () => {
-    await serve(flagsOf(command))
+    await serve(command)
   })
   program
     .command('serve-store <store>', { hidden: true })
@@ -78,11 +79,11 @@ function flagsOf(command: Command): Record<string, string> {
   return flags
 }
 
-async function serve(flags: Readonly<Record<string, string>>): Promise<void> {
+async function serve(command: Command): Promise<void> {
   const { ConfigError, loadConfig } = await import('../../server/config/index.ts')
   let loaded
   try {
-    loaded = loadConfig({ flags, env: process.env })
+    loaded = loadConfig({ flags: flagsOf(command), env: process.env })
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     for (const problem of error.problems) process.stderr.write(`error: ${problem}\n`)
@@ -92,5 +93,5 @@ async function serve(flags: Readonly<Record<string, string>>): Promise<void> {
   }
   const { config, warnings } = loaded
   const { serveMachine } = await import('./serve-machine.ts')
-  serveMachine(config, warnings)
+  serveMachine(config, [...argumentWarnings(command, { backupTo: config.backup?.to }), ...warnings])
 }

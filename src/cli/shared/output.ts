@@ -4,7 +4,7 @@ import { constants } from 'node:os'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { ClientError, ClientErrorCode, Entry } from '../../client/index.ts'
 import { tlsAdvice } from '../../client/connection/tls-advice.ts'
-import { write, type DataIo, type JsonMessage, type OutputStream } from './data-io.ts'
+import { OutputError, write, type DataIo, type JsonMessage, type OutputStream } from './data-io.ts'
 import type { StopSignal } from './signals.ts'
 
 export const EXIT = {
@@ -121,6 +121,14 @@ export async function reportError(
 
 export const warn = (io: Pick<DataIo, 'stderr'>, { json }: { readonly json?: true }, text: string): Promise<boolean> =>
   json === true ? writeMessage(io.stderr, { warning: text }) : write(io.stderr, `warning: ${printable(text)}\n`)
+
+/** Warns about a likely mistake. The command has the same result even if the warning cannot be written. */
+export const warnOfMistake: typeof warn = (io, options, text) => warn(io, options, text).catch(ignoreOutputError)
+
+function ignoreOutputError(error: unknown): false {
+  if (error instanceof OutputError) return false
+  throw error
+}
 
 async function writeMessage(stderr: OutputStream, message: JsonMessage): Promise<boolean> {
   if (stderr.hold === undefined) return await write(stderr, `${JSON.stringify(message)}\n`)
