@@ -1,14 +1,17 @@
-// Prefetches one item, so that the I/O for the next item overlaps with processing the current one.
+// Prefetches items, so that the I/O for the next ones overlaps with processing the current one.
 
-/** Yields the results in item order. An error is thrown at the position of its item. */
-export async function* prefetchMap<T, R>(items: AsyncIterable<T>, work: (item: T) => Promise<R>): AsyncGenerator<R> {
-  let current: Promise<R> | undefined
+/** Yields the results in item order, and works on `ahead` further items. An error is thrown at its item's position. */
+export async function* prefetchMap<T, R>(
+  items: Iterable<T> | AsyncIterable<T>,
+  work: (item: T) => Promise<R>,
+  ahead = 1,
+): AsyncGenerator<R> {
+  const started: Promise<R>[] = []
   for await (const item of items) {
     const next = work(item)
     // Nothing awaits this promise if the consumer stops or an earlier item fails.
     next.catch(() => {})
-    if (current !== undefined) yield await current
-    current = next
+    if (started.push(next) > ahead) yield await started.shift()!
   }
-  if (current !== undefined) yield await current
+  for (const result of started) yield await result
 }

@@ -2,29 +2,15 @@
 import { isBackupDamage } from '../backup/format/errors.ts'
 import { chainFrom, type Archive, type LogSegment } from '../backup/schedule/archive.ts'
 import type { LogSegmentName } from '../backup/schedule/names.ts'
+import { prefetchMap } from '../lib/prefetch.ts'
 
 export type NamedLogSegment = LogSegment & { readonly name: LogSegmentName }
 
-/** Log segments to fetch concurrently. They are small, and a bucket may have high latency. */
-const READ_AHEAD = 8
+/** Log segments to fetch beyond the current one. They are small, and a bucket may have high latency. */
+export const READ_AHEAD = 7
 
-export async function* readSegments(
-  archive: Archive,
-  names: readonly LogSegmentName[],
-): AsyncGenerator<NamedLogSegment> {
-  const reading = new Map<LogSegmentName, Promise<LogSegment>>()
-  for (const [at, name] of names.entries()) {
-    for (const next of names.slice(at, at + READ_AHEAD)) {
-      if (reading.has(next)) continue
-      const segment = archive.readLog(next)
-      // A failure is thrown when this segment is awaited below.
-      segment.catch(() => {})
-      reading.set(next, segment)
-    }
-    yield { name, ...(await reading.get(name)!) }
-    reading.delete(name)
-  }
-}
+export const readSegments = (archive: Archive, names: readonly LogSegmentName[]): AsyncGenerator<NamedLogSegment> =>
+  prefetchMap(names, async (name) => ({ name, ...(await archive.readLog(name)) }), READ_AHEAD)
 
 /**
  * Reads the segments that continue the state at `index`, up to the first gap. A damaged segment is reported and left

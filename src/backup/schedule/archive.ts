@@ -113,7 +113,7 @@ export class Archive {
         if (!isBackupDamage(error)) throw error
       }
     }
-    for (const log of await this.logs(cluster)) {
+    for await (const log of this.eachLog(cluster)) {
       try {
         return await this.logPreamble(log)
       } catch (error) {
@@ -159,11 +159,16 @@ export class Archive {
   /** Lists the log segments that contain entries after `index`. */
   async logs(cluster: string, index = 0): Promise<LogSegmentName[]> {
     const logs: LogSegmentName[] = []
+    for await (const log of this.eachLog(cluster, index)) logs.push(log)
+    return logs
+  }
+
+  /** Yields the same segments, ordered by their last entry. A node must not load those of the whole retention. */
+  async *eachLog(cluster: string, index = 0): AsyncGenerator<LogSegmentName, void> {
     for await (const name of this.backend.list(`${cluster}/log-`, logsAfter(cluster, index))) {
       const log = parseLogName(name)
-      if (log !== undefined) logs.push(log)
+      if (log !== undefined) yield log
     }
-    return logs
   }
 
   /** Writes a base backup and verifies it by reading it back. An interrupted backup has no `done` object. */

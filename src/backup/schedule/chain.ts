@@ -54,9 +54,13 @@ export async function resumeIndexOf(
 ): Promise<number | undefined> {
   if (base === undefined || log !== undefined) return log?.last
   const { index } = base.preamble
-  const bases = (await archive.listBases(cluster)).filter(isComplete)
-  const start = Math.min(index, bases.find((listed) => listed.index >= purgeIndex)?.index ?? index)
-  return Math.min(index, (await archive.logs(cluster, start)).at(-1)?.last ?? start)
+  const bases = (await archive.listBases(cluster)).filter((listed) => isComplete(listed) && listed.index >= purgeIndex)
+  // Search backwards, so that only the end of the log is listed.
+  for (const listed of bases.toReversed()) {
+    const last = (await archive.logs(cluster, listed.index)).at(-1)
+    if (last !== undefined) return Math.min(index, last.last)
+  }
+  return Math.min(index, bases[0]?.index ?? index)
 }
 
 /**

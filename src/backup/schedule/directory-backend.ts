@@ -52,9 +52,10 @@ export class DirectoryBackend implements ArchiveBackend {
     }
   }
 
-  async *list(prefix: string, after = ''): AsyncGenerator<string, void> {
+  /** With `count`, only that many names are certain to follow each other without a gap. */
+  async *list(prefix: string, after = '', count = Infinity): AsyncGenerator<string, void> {
     await this.#checkMounted()
-    yield* this.#walk(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix, after)
+    yield* this.#walk(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix, after, count)
   }
 
   async folders(): Promise<string[]> {
@@ -113,20 +114,33 @@ export class DirectoryBackend implements ArchiveBackend {
     await this.#mountGuard.check()
   }
 
-  /** @param directory An empty string, or a relative path with a trailing slash. */
-  async *#walk(directory: string, prefix: string, after: string): AsyncGenerator<string, void> {
-    const entries = await fs.readdir(join(this.name, directory), { withFileTypes: true }).catch((error: unknown) => {
+  /**
+   * A directory has 8,640 log segments for each day, so it is streamed, and only the first `count` matches are kept.
+   *
+   * @param directory An empty string, or a relative path with a trailing slash.
+   */
+  async *#walk(directory: string, prefix: string, after: string, count: number): AsyncGenerator<string, void> {
+    const entries = await fs.opendir(join(this.name, directory), { bufferSize: 256 }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
       throw error
     })
-    const names = entries.map((entry) => directory + entry.name + (entry.isDirectory() ? '/' : ''))
-    for (const name of names.sort((a, b) => (a < b ? -1 : 1))) {
-      const isDirectory = name.endsWith('/')
-      if (isDirectory) {
+    const directories: string[] = []
+    const files: string[] = []
+    let lastKept: string | undefined
+    for await (const entry of entries) {
+      const name = directory + entry.name + (entry.isDirectory() ? '/' : '')
+      if (entry.isDirectory()) {
         const mayMatch = name.startsWith(prefix) || prefix.startsWith(name)
-        if (mayMatch && (name > after || after.startsWith(name))) yield* this.#walk(name, prefix, after)
-      } else if (name.startsWith(prefix) && name > after && !name.endsWith(PARTIAL)) yield name
+        if (mayMatch && (name > after || after.startsWith(name))) directories.push(name)
+      } else if (name > after && name <= (lastKept ?? name) && name.startsWith(prefix) && !name.endsWith(PARTIAL)) {
+        if (files.push(name) < 2 * count) continue
+        files.sort().splice(count)
+        lastKept = files.at(-1)
+      }
     }
+    for (const name of [...directories, ...files].sort())
+      if (name.endsWith('/')) yield* this.#walk(name, prefix, after, count)
+      else yield name
   }
 }
 

@@ -25,8 +25,15 @@ export async function removeOutdated(archive: Archive, cluster: string, keepMs: 
   const outdated = complete.slice(0, Math.max(0, Math.min(needed, complete.length - KEPT_MIN)))
   const oldest = complete[outdated.length]
   if (outdated.length === 0 || oldest === undefined) return
-  const logs = (await archive.logs(cluster)).filter(({ last }) => last <= oldest.index)
-  await removeAll(archive, [...outdated.flatMap(namesOf), ...logs.map(({ name }) => name)], logger)
+  await removeAll(archive, namesThrough(oldest.index), logger)
+
+  async function* namesThrough(index: number): AsyncGenerator<string> {
+    yield* outdated.flatMap(namesOf)
+    for await (const { name, last } of archive.eachLog(cluster)) {
+      if (last > index) return
+      yield name
+    }
+  }
 }
 
 /**
@@ -58,8 +65,12 @@ export class IncompleteBaseTracker {
   }
 }
 
-async function removeAll(archive: Archive, names: readonly string[], logger: Logger): Promise<void> {
-  for (const name of names) {
+async function removeAll(
+  archive: Archive,
+  names: Iterable<string> | AsyncIterable<string>,
+  logger: Logger,
+): Promise<void> {
+  for await (const name of names) {
     if (await archive.remove(name)) continue
     logger.info(
       { name },

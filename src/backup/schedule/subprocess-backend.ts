@@ -13,8 +13,8 @@ const PROGRAM = IS_SOURCE ? 'src/backup/schedule/subprocess-main.ts' : 'dist/bun
 const TIMEOUT_MS = 60_000
 /** The child exits after this much idle time, because a node without the backup duty does not need it. */
 const IDLE_MS = 60_000
-/** Size of the first page of a listing, and the factor by which each further page grows. */
-const PAGE = 32
+/** The names in one page of a listing. Each page reads the whole directory, so a day's log segments should fit. */
+const PAGE = 10_000
 
 interface PendingOperation {
   readonly response: Deferred<unknown>
@@ -55,11 +55,10 @@ export class SubprocessBackend implements ArchiveBackend {
   }
 
   async *list(prefix: string, after = ''): AsyncGenerator<string, void> {
-    let last = after
-    for (let count = PAGE; ; count *= PAGE) {
-      const names = (await this.#call('names', prefix, last, count)) as string[]
+    for (let last = after; ;) {
+      const names = (await this.#call('names', prefix, last, PAGE)) as string[]
       yield* names
-      if (names.length < count) return
+      if (names.length < PAGE) return
       last = names.at(-1)!
     }
   }

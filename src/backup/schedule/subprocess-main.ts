@@ -21,7 +21,7 @@ const OPERATIONS = {
   remove: (backend: DirectoryBackend, name: string) => backend.remove(name),
   async names(backend: DirectoryBackend, prefix: string, after: string, count: number): Promise<string[]> {
     const names: string[] = []
-    for await (const name of backend.list(prefix, after)) if (names.push(name) === count) break
+    for await (const name of backend.list(prefix, after, count)) if (names.push(name) === count) break
     return names
   },
 }

@@ -12,6 +12,8 @@ import {
 } from '../../backup/schedule/archive.ts'
 import type { LogSegmentName } from '../../backup/schedule/names.ts'
 import { planRestore, restoreArchive, type RestorePlan } from '../../restore/from-archive.ts'
+import { READ_AHEAD } from '../../restore/log-segments.ts'
+import { prefetchMap } from '../../lib/prefetch.ts'
 import { timeText } from '../../restore/recovery-target.ts'
 import { dryRunRestore } from '../../restore/dry-run.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
@@ -135,28 +137,32 @@ class ClusterVerification {
 
   async #readAll({ bases, logs }: Listing): Promise<UnreadableObject[]> {
     const unreadable: UnreadableObject[] = []
-    const read = async (name: string, index: number, reading: Promise<unknown>, isPartial = false): Promise<void> => {
-      try {
-        await reading
-      } catch (error) {
-        if (!isKeyMismatch(error) && !isBackupDamage(error)) throw error
-        const damage = isPartial && error.code === 'MISSING_OBJECT' ? 'missing-chunk' : 'damage'
-        unreadable.push({ name, index, error, cause: isKeyMismatch(error) ? 'key' : damage })
-      }
-      this.#report.checked++
-    }
     for (const base of bases.filter(isComplete)) {
       // If the manifest is unreadable, `readBase` reports it.
       const manifest = await this.#archive.manifest(base.name).catch(() => undefined)
       const isPartial = manifest !== undefined && missingChunk(base, manifest) !== undefined
-      await read(base.name, base.index, this.#archive.readBase(base.name), isPartial)
+      unreadable.push(...(await this.#check(base.name, base.index, this.#archive.readBase(base.name), isPartial)))
     }
-    for (const log of logs) await read(log.name, log.last, this.#archive.readLog(log))
+    const checks = prefetchMap(logs, (log) => this.#check(log.name, log.last, this.#archive.readLog(log)), READ_AHEAD)
+    for await (const found of checks) unreadable.push(...found)
     if (unreadable.length === 0) return []
     // Retention may have removed objects in the meantime.
     const now = await this.#list()
     const present = new Set([...now.bases.filter(isComplete), ...now.logs].map(({ name }) => name))
     return unreadable.filter(({ name }) => present.has(name))
+  }
+
+  /** Resolves with the object if it is unreadable. */
+  async #check(name: string, index: number, reading: Promise<unknown>, isPartial = false): Promise<UnreadableObject[]> {
+    this.#report.checked++
+    try {
+      await reading
+      return []
+    } catch (error) {
+      if (!isKeyMismatch(error) && !isBackupDamage(error)) throw error
+      const damage = isPartial && error.code === 'MISSING_OBJECT' ? 'missing-chunk' : 'damage'
+      return [{ name, index, error, cause: isKeyMismatch(error) ? 'key' : damage }]
+    }
   }
 
   /** Resolves with undefined if the newest state cannot be restored. Rejects if it needs another key. */

@@ -58,7 +58,7 @@ export const RESTORE_BUGS: readonly Bug[] = [
     patches: [
       {
         file: 'src/backup/schedule/chain.ts',
-        find: '  return Math.min(index, (await archive.logs(cluster, start)).at(-1)?.last ?? start)\n',
+        find: '  // Search backwards, so that only the end of the log is listed.\n',
         replace: '  return index\n',
       },
     ],
