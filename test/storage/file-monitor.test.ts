@@ -161,8 +161,9 @@ it('only logs a check that fails for another reason', async (context) => {
 
 it('reads a growing manifest correctly, wherever a read ends', async () => {
   const { engine, where } = await openState()
-  while ((await readVersion(where)).edits.length < 40_000) await writeSome(engine)
-  const { edits, tables } = await readVersion(where)
+  while ((await readVersion(where)).size < 40_000) await writeSome(engine)
+  const { manifest, size, tables } = await readVersion(where)
+  const edits = fs.readFileSync(`${where}/${manifest}`).subarray(0, size)
   const growing = `${temporary.path}/growing`
   const reader = new ManifestReader(growing)
   for (let at = 0; at < edits.length; at += 997) {

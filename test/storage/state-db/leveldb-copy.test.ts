@@ -9,7 +9,7 @@ import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter
 import { scanRows, type Engine } from '../../../src/storage/state-db/disk/engine.ts'
 import { copyDatabase } from '../../../src/storage/state-db/disk/leveldb-copy.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
-import { logRecords, readVersion } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
+import { currentManifest, logRecords, readVersion } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
 import { readIntactVersion } from '../../../src/storage/state-db/disk/torn-manifest.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { GROWING, overwrite, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'
@@ -105,7 +105,7 @@ describe('a database with five SSTables and a log', () => {
       for (let step = 0, calls = Infinity; step < calls; step++) {
         const { from, to, db, flush } = await filled()
         calls = 0
-        for (const method of ['readdir', 'readFile', 'copyFile', 'link', 'writeFile'] as const) {
+        for (const method of ['readdir', 'readFile', 'copyFile', 'link', 'open', 'truncate', 'writeFile'] as const) {
           const real = fs[method]
           vi.spyOn(fs, method).mockImplementation(async (...args) => {
             if (calls++ === step) await (event === 'flush' ? flush() : db.compactRange('b', 'd'))
@@ -128,7 +128,8 @@ describe('a database with five SSTables and a log', () => {
 
   it('yields no copy that passes for intact if any manifest record is cut off or has a damaged length', async () => {
     const { from } = await filled()
-    const { manifest, edits } = await readVersion(from)
+    const { manifest } = await readVersion(from)
+    const edits = await fs.readFile(`${from}/${manifest}`)
     for (const [, start] of [...logRecords(edits, 0)].slice(1, -1)) {
       const damaged = Buffer.from(edits)
       damaged[start + 5] ^= 0x40
@@ -147,10 +148,29 @@ describe('a database with five SSTables and a log', () => {
     const { from, to, flush } = await filled()
     await copyDatabase(from, to, async (where) => {
       await flush()
-      const version = await readVersion(where)
-      return { ...version, edits: Buffer.concat([version.edits, Buffer.of(1, 2, 3)]) }
+      await fs.appendFile(`${where}/${await currentManifest(where)}`, Buffer.of(1, 2, 3))
+      return readVersion(where)
     })
     expect((await readIntactVersion(to)).tables).toEqual((await readVersion(from)).tables)
+  })
+
+  it('is copied and checked in slices, however long its manifest and the records in it are', async () => {
+    const { from, to, db, flush } = await filled()
+    // A record has the first and last key of its table, so these are longer than a slice.
+    for (let round = 0; (await readVersion(from)).size < 2_000_000; round++) {
+      await db.put(`e${round}`.padEnd(40_000, 'x'), '')
+      await flush()
+    }
+    await db.close()
+    const handle = await fs.open(from + '/CURRENT')
+    const [read, readFile] = [vi.spyOn(Object.getPrototypeOf(handle), 'read'), vi.spyOn(fs, 'readFile')]
+    await handle.close()
+    await copyDatabase(from, to)
+    const { tables, isTorn } = await readIntactVersion(to)
+    expect(readFile.mock.calls.filter(([path]) => /MANIFEST/.test(path))).toEqual([])
+    expect(Math.max(...read.mock.calls.map(([, , length]) => length))).toBeLessThanOrEqual(262_144)
+    expect(isTorn).toBe(false)
+    expect([...tables.keys()].sort()).toEqual((await fs.readdir(from)).filter((name) => name.endsWith('.ldb')))
   })
 
   it('is not copied if an SSTable is lost', async () => {

@@ -26,8 +26,9 @@ export async function copyDatabase(from: string, to: string, read = readVersion)
   try {
     await copyNewLogs(from, to)
     // The manifest keeps an incomplete end, which may be damage. Opening the copy decides that.
-    const { manifest, edits } = await linkVersion(from, to, read)
-    await fs.writeFile(`${to}/${manifest}`, edits)
+    const { manifest, size } = await linkVersion(from, to, read)
+    await fs.copyFile(`${from}/${manifest}`, `${to}/${manifest}`, constants.COPYFILE_FICLONE)
+    await fs.truncate(`${to}/${manifest}`, size)
     await fs.writeFile(`${to}/CURRENT`, `${manifest}\n`)
   } catch (error) {
     throw copyError(from, error)

@@ -13,9 +13,11 @@ export interface SsTable {
 }
 
 export interface ManifestVersion {
-  /** The manifest's file name. `edits` is its content. */
+  /** The manifest's file name. */
   readonly manifest: string
-  readonly edits: Buffer
+  /** How much of the manifest was read, and where its last complete record ends. */
+  readonly size: number
+  readonly end: number
   /** The SSTables by file name. */
   readonly tables: ReadonlyMap<string, SsTable>
   /** The oldest log that the tables do not include. */
@@ -36,14 +38,13 @@ export const currentManifest = async (where: string): Promise<string> =>
 
 export async function readVersion(where: string): Promise<ManifestVersion> {
   const manifest = await currentManifest(where)
-  return versionOf(manifest, await fs.readFile(`${where}/${manifest}`))
+  return { manifest, ...(await new ManifestReader(`${where}/${manifest}`).read()) }
 }
 
-export function versionOf(manifest: string, edits: Buffer): ManifestVersion {
-  const files: ManifestFiles = { tables: new Map(), logNumber: 0, nextFile: 0 }
-  applyEdits(edits, 0, files)
-  return { manifest, edits, ...files }
-}
+type FragmentCheck = (bytes: Buffer, at: number) => boolean
+
+/** A manifest grows by megabytes a month until the database is reopened. Parsing this much takes milliseconds. */
+const SLICE_BYTES = 64 * 1024
 
 /** Follows the manifest of an open database. It grows with every compaction, so each part is read only once. */
 export class ManifestReader {
@@ -58,17 +59,32 @@ export class ManifestReader {
 
   /** Returns the SSTables of the latest version. The next call updates the same map. */
   async readTables(): Promise<ReadonlyMap<string, SsTable>> {
+    return (await this.read()).tables
+  }
+
+  /** Reads up to the first fragment that is incomplete or fails the check. */
+  async read(isIntact?: FragmentCheck): Promise<Omit<ManifestVersion, 'manifest'>> {
     const { size } = await fs.stat(this.#path)
-    if (size <= this.#offset) return this.#files.tables
+    if (size > this.#offset) await this.#readUpTo(size, isIntact)
+    return { size, end: this.#offset, ...this.#files }
+  }
+
+  async #readUpTo(size: number, isIntact: FragmentCheck | undefined): Promise<void> {
     const file = await fs.open(this.#path)
     try {
-      const added = Buffer.alloc(size - this.#offset)
-      const { bytesRead } = await file.read(added, 0, added.length, this.#offset)
-      this.#offset += applyEdits(added.subarray(0, bytesRead), this.#offset, this.#files)
+      let slice = Buffer.alloc(Math.min(SLICE_BYTES, size - this.#offset))
+      for (;;) {
+        const left = size - this.#offset
+        const { bytesRead } = await file.read(slice, 0, Math.min(slice.length, left), this.#offset)
+        const used = applyEdits(slice.subarray(0, bytesRead), this.#offset, this.#files, isIntact)
+        this.#offset += used
+        if (bytesRead === left || (used === 0 && slice.length >= left)) return
+        // The first record lists every table, and may be longer than a slice.
+        if (used === 0) slice = Buffer.alloc(Math.min(2 * slice.length, left))
+      }
     } finally {
       await file.close()
     }
-    return this.#files.tables
   }
 }
 
@@ -86,7 +102,7 @@ export const FRAGMENT = { full: 1, first: 2, last: 4 } as const
 export function* logRecords(
   bytes: Buffer,
   offset: number,
-  isIntact?: (at: number) => boolean,
+  isIntact?: FragmentCheck,
 ): Generator<readonly [record: Buffer, end: number]> {
   let parts: Buffer[] = []
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
@@ -96,11 +112,11 @@ export function* logRecords(
       continue
     }
     const end = at + HEADER_BYTES + bytes.readUInt16LE(at + 4)
-    if (end > bytes.length || isIntact?.(at) === false) return
+    if (end > bytes.length || isIntact?.(bytes, at) === false) return
     parts.push(bytes.subarray(at + HEADER_BYTES, end))
     const type = bytes[at + 6]
     if (type === FRAGMENT.full || type === FRAGMENT.last) {
-      yield [Buffer.concat(parts), end]
+      yield [parts.length === 1 ? parts[0]! : Buffer.concat(parts), end]
       parts = []
     }
     at = end
@@ -122,9 +138,9 @@ const TAG = {
 } as const
 
 /** Applies the part of a manifest that starts at `offset` to `files`. Returns the number of bytes that it used. */
-function applyEdits(bytes: Buffer, offset: number, files: ManifestFiles): number {
+function applyEdits(bytes: Buffer, offset: number, files: ManifestFiles, isIntact?: FragmentCheck): number {
   let used = 0
-  for (const [edit, end] of logRecords(bytes, offset)) {
+  for (const [edit, end] of logRecords(bytes, offset, isIntact)) {
     const reader = new ByteReader(edit)
     while (reader.remaining > 0) readChange(reader, files)
     used = end

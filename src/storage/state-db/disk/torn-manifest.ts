@@ -9,8 +9,7 @@ import {
   fileName,
   FRAGMENT,
   HEADER_BYTES,
-  logRecords,
-  versionOf,
+  ManifestReader,
   type ManifestVersion,
 } from './leveldb-manifest.ts'
 
@@ -27,11 +26,11 @@ export async function readIntactVersion(where: string): Promise<ManifestVersion 
   const manifest = await currentManifest(where)
   const names = new Set(await fs.readdir(where))
   if (!names.has(manifest)) throw new StateCorruptionError(where, 'the manifest that CURRENT names is missing')
-  const bytes = await fs.readFile(`${where}/${manifest}`)
-  let end = 0
-  for (const [, recordEnd] of logRecords(bytes, 0, (at) => isIntact(bytes, at))) end = recordEnd
-  const version = { ...versionOf(manifest, bytes.subarray(0, end)), isTorn: end < bytes.length }
+  const read = await new ManifestReader(`${where}/${manifest}`).read(isIntact)
+  const { end } = read
+  const version = { manifest, ...read, size: end, isTorn: end < read.size }
   if (!version.isTorn && !hasLostFlush(version, names)) return version
+  const bytes = await fs.readFile(`${where}/${manifest}`)
   const hasFiles = [fileName(version.logNumber, 'log'), ...version.tables.keys()].every((name) => names.has(name))
   if (hasFiles && !hasRecordFrom(bytes, end + HEADER_BYTES)) return version
   throw new StateCorruptionError(where, `${manifest} is corrupt after byte ${end}`)
