@@ -355,6 +355,8 @@ export interface AuthState {
   readonly accounts: ReadonlyMap<string, Account>
   readonly tokens: ReadonlyMap<string, TokenRecord>
   permissionsOf(account: string): PermissionSet
+  /** The first expiry of a token after this cluster time. */
+  nextExpiryAfter(timeMs: number): number | undefined
 }
 
 /** The node's read-only view of leases, locks and sessions. Any entry may change them. */

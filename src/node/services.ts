@@ -18,7 +18,7 @@ import { AuditLog } from './auth/audit.ts'
 import { FirstAdministrator } from './auth/administrator.ts'
 import { expiringTokens } from './auth/expiring-tokens.ts'
 import type { AppliedEntry } from './driver/applier.ts'
-import { Expiry } from './time/expiry.ts'
+import { Expiry, nextDeadlineMs } from './time/expiry.ts'
 import { HistoryLimits } from './time/history-limits.ts'
 import { TimeCheckpoints } from './time/time-checkpoints.ts'
 import { ContendedKeys } from './reads/contended-keys.ts'
@@ -245,7 +245,9 @@ export class NodeServices implements DriverListener {
 
   get hasNearDeadline(): boolean {
     if (this.#pendingCount > 0) return true
-    return this.#raft.isLeader && (this.#view.coordination.nextExpiryMs ?? Infinity) < this.timeMs + this.#idleSweepMs
+    if (!this.#raft.isLeader) return false
+    const { coordination, appliedTimeMs } = this.#view
+    return (nextDeadlineMs(coordination, appliedTimeMs) ?? Infinity) < this.timeMs + this.#idleSweepMs
   }
 
   onTick(): void {

@@ -294,7 +294,7 @@ class Bench implements ExpiryPort {
 
   get coordination(): CoordinationState {
     const due = { op: 'expire', leases: [LEASE], sessions: [] } as const
-    return { nextExpiryMs: this.nextExpiryMs, due: () => due } as never
+    return { nextExpiryMs: this.nextExpiryMs, due: () => due, auth: { nextExpiryAfter: () => undefined } } as never
   }
 
   at(clusterTimeMs: number): number {

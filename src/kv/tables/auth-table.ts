@@ -14,6 +14,7 @@ import type { AuthCommand } from '../../api/commands.ts'
 import type { RejectionReason } from '../../api/rejections.ts'
 import { NO_PERMISSIONS, PermissionSet } from '../../api/permission-set.ts'
 import { unreachable } from '../../lib/assert.ts'
+import { firstIndex } from '../../lib/first-index.ts'
 import type { ApplyContext } from '../execution/key-commands.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { authRow, decodeAuth, encodeAuth, rowOf, type AuthKind, type TableRow, type RowWriter } from './rows.ts'
@@ -52,6 +53,8 @@ export class AuthTable implements AuthState {
   #changes = 0
   readonly #rows = new Map<RowKey, TableRow>()
   #permissions = new Map<string, PermissionSet>()
+  /** The expiry times of the tokens, in ascending order. Computed on demand. */
+  #expiries: number[] | undefined
 
   get mode(): AuthMode {
     return this.#content.mode.mode
@@ -86,6 +89,11 @@ export class AuthTable implements AuthState {
     const permissions = new PermissionSet(names.flatMap((name) => roles.get(name) ?? []))
     this.#permissions.set(account, permissions)
     return permissions
+  }
+
+  nextExpiryAfter(timeMs: number): number | undefined {
+    this.#expiries ??= Array.from(this.tokens.values(), ({ expiresAtMs }) => expiresAtMs).sort((a, b) => a - b)
+    return this.#expiries[firstIndex(this.#expiries, (atMs) => atMs > timeMs)]
   }
 
   /** Applies all changes, or applies none and returns the reason. */
@@ -124,6 +132,7 @@ export class AuthTable implements AuthState {
   #replace(content: Content): void {
     this.#content = content
     this.#permissions = new Map()
+    this.#expiries = undefined
     this.#changes++
   }
 

@@ -1,6 +1,8 @@
 // Runs on the leader and proposes the removal of leases and sessions that have expired by cluster time. Apply checks
 // each of them again against the time in the log. A lease that was renewed meanwhile therefore survives, and a deposed
 // or suspended leader cannot expire anything.
+//
+// Nothing removes an expired token. The leader stamps an empty entry instead, so that time never returns to before it.
 import type { ExpireCommand } from '../../api/commands.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import type { LogIndex } from '../../raft/index.ts'
@@ -19,7 +21,7 @@ export interface ExpiryPort {
 }
 
 /**
- * While leases or sessions exist, the time is made durable at least this often. A restarted node knows only that
+ * While anything can expire, the time is made durable at least this often. A restarted node knows only that
  * time, so if it is elected, expiry is late by up to this interval.
  */
 export const STAMP_EVERY_MS = 5_000
@@ -28,6 +30,12 @@ export const STAMP_EVERY_MS = 5_000
  * stand still if every leader crashed before its first stamp.
  */
 const FIRST_STAMP_MS = 100
+
+/** The next cluster time that the log must reach, for a lease, a session or a token. */
+export function nextDeadlineMs({ nextExpiryMs, auth }: CoordinationState, appliedTimeMs: number): number | undefined {
+  const tokenMs = auth.nextExpiryAfter(appliedTimeMs)
+  return tokenMs === undefined ? nextExpiryMs : Math.min(tokenMs, nextExpiryMs ?? Infinity)
+}
 
 export class Expiry {
   readonly #port: ExpiryPort
@@ -62,19 +70,20 @@ export class Expiry {
     if (this.#proposed === 'asked') return
     if (this.#proposed !== undefined && this.#proposed > appliedIndex) return
     this.#proposed = undefined
-    const { nextExpiryMs } = coordination
+    const nextExpiryMs = nextDeadlineMs(coordination, appliedTimeMs)
     const intervalMs = isTimeSaved ? Infinity : STAMP_EVERY_MS
     const stampFromMs = this.#isStampUrgent ? FIRST_STAMP_MS : intervalMs
     this.#isStampUrgent = false
     if (nextExpiryMs === undefined) return
     const due = clusterTimeMs >= nextExpiryMs ? coordination.due(clusterTimeMs) : undefined
+    const hasTokenExpired = clusterTimeMs >= (coordination.auth.nextExpiryAfter(appliedTimeMs) ?? Infinity)
     if (due !== undefined) {
       this.#proposed = 'asked'
       this.#proposer.addOwn(due, (response) => {
         if (response.kind === 'proposed') this.#onProposed?.(due)
         this.#onResponse(response)
       })
-    } else if (clusterTimeMs - appliedTimeMs >= stampFromMs) {
+    } else if (hasTokenExpired || clusterTimeMs - appliedTimeMs >= stampFromMs) {
       this.#proposed = 'asked'
       this.#proposer.stamp((response) => this.#onResponse(response))
     }

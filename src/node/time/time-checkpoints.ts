@@ -10,7 +10,7 @@ import type { NodeDriver } from '../driver/node-driver.ts'
 import type { NodePorts } from '../node-options.ts'
 import type { SavedTime } from '../ports.ts'
 import type { ClusterClock } from './cluster-clock.ts'
-import { STAMP_EVERY_MS } from './expiry.ts'
+import { nextDeadlineMs, STAMP_EVERY_MS } from './expiry.ts'
 
 /** Shorter TTLs are usually renewed, which writes entries anyway. */
 const FAR_EXPIRY_MS = 600_000
@@ -76,7 +76,8 @@ export class TimeCheckpoints {
   get #isEnabled(): boolean {
     const { timeStore, states } = this.#ports
     if (timeStore === undefined || states.current.meta.clusterVersion < SAVED_TIME_VERSION) return false
-    return (this.#driver.applier.coordination.nextExpiryMs ?? 0) > this.#clusterClock.timeMs + FAR_EXPIRY_MS
+    const nextMs = nextDeadlineMs(this.#driver.applier.coordination, states.current.meta.clusterTimeMs)
+    return (nextMs ?? 0) > this.#clusterClock.timeMs + FAR_EXPIRY_MS
   }
 
   async #save(timeMs: number): Promise<void> {
