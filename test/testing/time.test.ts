@@ -1,5 +1,6 @@
 // The time of a test cluster: real time, `advance`, and the test's fake timers.
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
+import { VirtualClock } from '../../src/testing/virtual-clock.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { waitFor } from '../support/wait-for.ts'
 
@@ -168,4 +169,16 @@ test('closing the cluster interrupts an advance', async () => {
 test('rejects a duration without a unit', async () => {
   await using cluster = await testCluster({ nodes: 1 })
   await expect(cluster.advance('30' as never)).rejects.toThrow('"30" is not a valid duration')
+})
+
+test.each([1, 3])('skipped time is no stall, so %d nodes pass a year in a few steps', async (nodes) => {
+  await using cluster = await testCluster({ nodes, seed: 1, realTime: false })
+  const client = cluster.client()
+  await client.put('plan', 'trial', { ttlMs: 20 * 86_400_000 })
+  const lock = await client.lock('job')
+  const settled = vi.spyOn(VirtualClock.prototype, 'settled')
+  onTestFinished(() => settled.mockRestore())
+  for (let month = 0; month < 12; month++) await cluster.advance('30d')
+  expect(settled.mock.calls.length).toBeLessThan(2_000)
+  expect([await client.get('plan'), lock.signal.aborted]).toEqual([undefined, false])
 })

@@ -59,7 +59,9 @@ export class ProgressMeter {
     const { raft, applier, measures } = driver
     const nowMs = clock.now()
     const elapsedMs = Math.min(nowMs - this.#sampledAtMs, SAMPLE_MS_MAX)
-    this.#sampledAtMs = nowMs
+    /** Progress since the last sample restarts a wait, however long the process was suspended after it. */
+    const waited = (beforeMs: number, progressAtMs = nowMs): number =>
+      Math.min((progressAtMs >= this.#sampledAtMs ? 0 : beforeMs) + elapsedMs, nowMs - progressAtMs)
     this.#log.sample(measures.logWriteStartedAtMs, elapsedMs)
     this.#state.sample(states.current.oldestDiskCall, elapsedMs)
     this.#apply.sample(applier.backlog > 0 ? applier.appliedIndex : undefined, elapsedMs)
@@ -69,8 +71,9 @@ export class ProgressMeter {
     this.#applyBacklogMs = applier.backlog > 0 ? this.#applyBacklogMs + elapsedMs : 0
     this.#sampleReplication(elapsedMs)
     // Until the state has been current once, the readiness check for the state fails instead.
-    this.#unconfirmedMs = Math.min(this.#unconfirmedMs + elapsedMs, nowMs - (reads.confirmedAtMs ?? nowMs))
-    this.#behindMs = Math.min(this.#behindMs + elapsedMs, nowMs - (reads.freshAtMs ?? nowMs))
+    this.#unconfirmedMs = waited(this.#unconfirmedMs, reads.confirmedAtMs)
+    this.#behindMs = waited(this.#behindMs, reads.freshAtMs)
+    this.#sampledAtMs = nowMs
     return {
       role: raft.isLeader ? 'leader' : raft.leaderId === undefined ? 'leaderless' : 'follower',
       applyBacklogMs: this.#applyBacklogMs,
