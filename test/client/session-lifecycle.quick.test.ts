@@ -1,5 +1,5 @@
 // Tests a client session against a real node as it fills up, drains and repeatedly expires.
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster, type RequestOutcome } from './model-cluster.ts'
@@ -21,14 +21,64 @@ test('bursts larger than the session window are applied exactly once under fault
   expect(cluster.commands.filter(({ op }) => op === 'session-open').length, seed).toBeLessThan(10)
 })
 
-test('each session expiry makes one write unknown, and later writes use a new session', async () => {
+test('writes that only an expired session has seen move to a new one, in order', async () => {
   await using cluster = await ModelCluster.start()
   await using client = cluster.client({ timeoutMs: 30_000 })
-  for (let time = 1; time <= 3; time++) {
-    await client.add('n', 1)
+  const digits = Array.from({ length: 1_200 }, (_, at) => String(at % 10))
+  for (let time = 1; time <= 2; time++) {
+    await client.put('list', '')
     await cluster.expireSession()
-    await expect(client.add('n', 1)).rejects.toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'unknown' })
-    expect((await client.get('n'))!.text()).toBe(String(time))
-    expect(cluster.commands.filter(({ op }) => op === 'session-open')).toHaveLength(time)
+    await Promise.all(digits.map((digit) => client.append('list', digit)))
+    expect((await client.get('list'))!.text()).toBe(digits.join(''))
+    expect(cluster.commands.filter(({ op }) => op === 'session-open')).toHaveLength(time + 1)
   }
+})
+
+test('no write is applied twice if sessions expire among lost requests and responses', async () => {
+  const seed = `session expiries ${SEED}`
+  const prng = new Prng(seed)
+  await using cluster = await ModelCluster.start()
+  await using client = cluster.client({ timeoutMs: 30_000 }, { seed })
+  await client.put('first', '')
+  cluster.fate = () => {
+    if (prng.chance(1, 4)) void cluster.expireSession()
+    return prng.pick(['answered', 'answered', 'answered', 'lost answer', 'lost request', 'not sent'])
+  }
+  const outcomes = []
+  for (let nth = 0; nth < 30; nth++)
+    outcomes.push(
+      await client.add(`n${nth}`, 1).then(
+        () => 'applied',
+        ({ outcome }) => outcome,
+      ),
+    )
+  cluster.fate = () => 'answered'
+  for (const [nth, outcome] of outcomes.entries())
+    expect(outcome === 'applied' ? ['1'] : ['1', undefined], seed).toContain((await client.get(`n${nth}`))?.text())
+})
+
+/** Only the wall clock continues while a machine sleeps. */
+function sleepForAnHour() {
+  const spy = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 3_600_000)
+  onTestFinished(() => spy.mockRestore())
+}
+
+test('the first write after a sleep succeeds, even if its connection has died', async () => {
+  await using cluster = await ModelCluster.start()
+  await using client = cluster.client({ timeoutMs: 30_000 })
+  await client.add('n', 1)
+  await cluster.expireSession()
+  sleepForAnHour()
+  let requests = 0
+  cluster.fate = () => (requests++ === 0 ? 'lost request' : 'answered')
+  expect((await client.add('n', 1)).value).toBe(2n)
+})
+
+test('a write that was in transit during a sleep is unknown, because a proxy may have sent it twice', async () => {
+  await using cluster = await ModelCluster.start()
+  await using client = cluster.client({ timeoutMs: 30_000 })
+  await client.add('n', 1)
+  await cluster.expireSession()
+  cluster.fate = () => (sleepForAnHour(), 'answered')
+  await expect(client.add('n', 1)).rejects.toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'unknown' })
 })

@@ -30,6 +30,7 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   #inFlight = 0
   /** An earlier attempt may have been applied. */
   #isUnknown = false
+  #hasLeftSession = false
 
   constructor(
     command: ClientCommand,
@@ -57,6 +58,26 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   number(session: ClientSession): void {
     this.#session = session
     this.#sequence = session.take()
+  }
+
+  /** Whether the write is unsettled and has a number. */
+  get isSendable(): boolean {
+    return !this.isSettled && this.#session !== undefined
+  }
+
+  /**
+   * Called when an attempt found its session expired. Gives up the number and the request, once, unless another attempt
+   * may have been applied. Returns true if it did, so that the write can be sent in a new session.
+   */
+  leaveSession(): boolean {
+    if (this.isSettled || this.#isUnknown || this.#inFlight > 1 || this.#hasLeftSession) return false
+    this.#hasLeftSession = true
+    this.#inFlight = 0
+    this.#session?.resolve(this.#sequence)
+    this.#session = undefined
+    this.batchInFlight?.settled()
+    this.batchInFlight = undefined
+    return true
   }
 
   /** Returns the command for the next attempt, tagged with its session and sequence number. */

@@ -19,11 +19,13 @@ import { randomId } from './random-id.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { isRejection, rejectionError } from '../errors/result-errors.ts'
 import type { TransportResponse } from '../connection/transport.ts'
-import { ClientSession, SESSION } from './session.ts'
+import { ClientSession, SESSION, wallMsOf } from './session.ts'
 import { storeIdentityOf } from '../connection/store-tracking.ts'
 
 /** Timeout for closing the session. If closing fails, the session expires on its own. */
 const CLOSE_MS_MAX = 500
+/** A smaller difference between the clocks is rounding or drift. */
+const SLEEP_MS_MIN = 1_000
 
 /** The new session, or undefined if the request was a renewal. */
 type Opened = ClientSession | undefined
@@ -43,6 +45,8 @@ export class SessionOpener {
   #nextTtlMs: number = SESSION.firstTtlMs
   #opening: Call<Opened> | undefined
   #sharedAttempt: Promise<void> | undefined
+  /** How far the wall clock was ahead of the monotonic clock at the last use. */
+  #wallOffsetMs = Infinity
 
   /** `onFull` is called for each attempt that the store rejects because it has too many sessions. */
   constructor(host: CallHost, onFull: (rejection: CommandResult) => void) {
@@ -54,7 +58,11 @@ export class SessionOpener {
   get session(): ClientSession | undefined {
     const { clock, store } = this.#host.context
     if (isOtherStore(this.#session?.store, store.identity)) this.#session = undefined
-    return this.#session?.isUsable(clock.now()) === true ? this.#session : undefined
+    const nowMs = clock.now()
+    const offsetMs = wallMsOf(clock) - nowMs
+    if (offsetMs - this.#wallOffsetMs > SLEEP_MS_MIN) this.#session?.slept(offsetMs - this.#wallOffsetMs)
+    this.#wallOffsetMs = offsetMs
+    return this.#session?.isUsable(nowMs) === true ? this.#session : undefined
   }
 
   get isOpening(): boolean {

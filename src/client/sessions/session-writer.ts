@@ -3,8 +3,8 @@
 //
 // Concurrent requests can overtake each other, so a write is held back while another request has a write to its key.
 //
-// If the session has expired in the store, its unacknowledged writes fail as `unknown`. They are never resent in a new
-// session, because that could apply them twice.
+// If the session has expired in the store, a write moves to a new session only if every attempt was rejected. Any other
+// write fails as `unknown`, because sending it again could apply it twice.
 import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
 import type { ClientCommand, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
@@ -22,10 +22,12 @@ import { Deadlines } from '../connection/deadlines.ts'
 import { Deadline } from '../connection/deadline.ts'
 import { BatchLimiter } from '../calls/batch-limiter.ts'
 import type { ClientRequest } from '../connection/requests.ts'
+import { storeIdentityOf } from '../connection/store-tracking.ts'
+import type { TransportResponse } from '../connection/transport.ts'
 import { isWaiting, type Batcher } from '../calls/pending-call.ts'
 import { PendingWrite, type WriteOutcome } from './pending-write.ts'
 import { SessionOpener } from './session-opener.ts'
-import type { ClientSession } from './session.ts'
+import { wallMsOf, type ClientSession } from './session.ts'
 import { microtask } from '../../lib/microtask.ts'
 
 const REQUESTS_MAX = 8
@@ -215,7 +217,9 @@ export class SessionWriter implements Batcher<PendingWrite> {
       await this.#sender.send(batch, (part) => this.#request(session, part))
     } finally {
       this.#inFlight.delete(batch)
-      if (this.#held.length > 0) this.#queue = this.#held.filter(isWaiting).concat(this.#queue)
+      // The unsettled writes of the batch have left their session.
+      const returning = batch.concat(this.#held).filter(isWaiting)
+      if (returning.length > 0) this.#queue = returning.concat(this.#queue)
       this.#held = []
       this.#heldKeys = new AccessedKeys()
       this.#limiter.leave()
@@ -228,11 +232,17 @@ export class SessionWriter implements Batcher<PendingWrite> {
     const sentIn: (readonly PendingWrite[])[] = []
     let firstSentAtMs: number | undefined
     const { clock } = this.#host.context
+    const createdAtMs = wallMsOf(clock)
+    const allowsNewSession = (response: TransportResponse): boolean => {
+      // Within this time, a session cannot apply a copy that a proxy has sent, and then expire.
+      const isPrompt = wallMsOf(clock) - createdAtMs < WIRE_LIMITS.timeoutMsMax
+      return isPrompt && !isOtherStore(session.store, storeIdentityOf(response))
+    }
     return batchRequest({
       name: batch.length === 1 ? batch[0]!.name : `a batch of ${batch.length} writes`,
       kind: 'repeatable',
       body: (attempt) => {
-        const sent = batch.filter(({ isSettled }) => !isSettled)
+        const sent = batch.filter(({ isSendable }) => isSendable)
         sentIn[attempt] = sent
         firstSentAtMs ??= clock.now()
         const { id, acknowledgedBelow } = session
@@ -251,8 +261,11 @@ export class SessionWriter implements Batcher<PendingWrite> {
         let failure: AttemptFailure | undefined
         for (let at = 0; at < outcomes.length; at++) {
           const outcome = outcomes[at]!
-          if (outcome.kind === 'result') this.#onResult(session, sent[at]!, outcome.result)
-          else failure = worseOf('repeatable', failure, sent[at]!.attemptFailed(failureOfItem(outcome)))
+          const pending = sent[at]!
+          if (outcome.kind !== 'result')
+            failure = worseOf('repeatable', failure, pending.attemptFailed(failureOfItem(outcome)))
+          else if (!isRejection(outcome.result, 'session-gone')) pending.succeed(outcome.result)
+          else this.#onSessionGone(session, pending, outcome.result, allowsNewSession(response))
         }
         if (failure !== undefined) throw new ResponseError(failure)
       },
@@ -262,8 +275,8 @@ export class SessionWriter implements Batcher<PendingWrite> {
     })
   }
 
-  #onResult(session: ClientSession, pending: PendingWrite, result: CommandResult): void {
-    if (isRejection(result, 'session-gone')) this.opener.lost(session)
-    pending.succeed(result)
+  #onSessionGone(session: ClientSession, pending: PendingWrite, rejection: CommandResult, mayMove: boolean): void {
+    this.opener.lost(session)
+    if (!mayMove || !pending.leaveSession()) pending.succeed(rejection)
   }
 }

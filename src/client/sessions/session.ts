@@ -6,6 +6,7 @@ import { deferred, type Deferred } from '../../lib/deferred.ts'
 import type { SessionId } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { StoreIdentity } from '../../api/store-identity.ts'
+import { SYSTEM_CLOCK, type ClientClock } from '../connection/transport.ts'
 
 export const SESSION = {
   /** The store expires a session after this much idle time. */
@@ -23,6 +24,10 @@ export const SESSION = {
  * session expires. A tenth of the TTL allows for the difference between the clocks.
  */
 const usableMsOf = (ttlMs: number): number => 0.9 * ttlMs - WIRE_LIMITS.timeoutMsMax
+
+/** Unlike the monotonic clock, this time continues while the machine sleeps. */
+export const wallMsOf = (clock: ClientClock): number =>
+  clock === SYSTEM_CLOCK ? Date.now() : (clock.wallMs?.() ?? clock.now())
 
 export class ClientSession {
   readonly id: SessionId
@@ -60,6 +65,11 @@ export class ClientSession {
   /** Records a response to a request that was sent in this session at `sentAtMs`. */
   used(sentAtMs: number): void {
     this.#usedAtMs = Math.max(this.#usedAtMs, sentAtMs)
+  }
+
+  /** Counts idle time that the monotonic clock has missed. It is only an estimate, so it never proves an expiry. */
+  slept(ms: number): void {
+    this.#usedAtMs -= Math.min(ms, usableMsOf(this.#ttlMs))
   }
 
   /** Whether all numbers are resolved. */
