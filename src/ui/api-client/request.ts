@@ -80,8 +80,6 @@ export interface ApiRequestOptions {
 export async function request(path: string, options: ApiRequestOptions = {}): Promise<Response> {
   const { method = 'GET', headers = {}, body, signal, timeoutMs = 10_000 } = options
   const controller = new AbortController()
-  const stop = (): void => controller.abort(signal?.reason)
-  signal?.addEventListener('abort', stop)
   const timer = setTimeout(() => controller.abort(), timeoutMs)
   let response: Response
   try {
@@ -89,7 +87,7 @@ export async function request(path: string, options: ApiRequestOptions = {}): Pr
       method,
       headers: { ...headers, ...(token.value === '' ? {} : { Authorization: `Bearer ${token.value}` }) },
       ...(body === undefined ? {} : { body }),
-      signal: controller.signal,
+      signal: signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal]),
       cache: 'no-store',
     })
   } catch (error) {

@@ -78,7 +78,8 @@ function changeOf({ event, key, key64, value, value64, revision = 0 }: WatchEven
     kind: event === 'delete' ? 'delete' : 'put',
     key: keyOfDocument(key, key64),
     revision,
-    value: text.slice(0, VALUE_MAX),
+    // A slice would keep the whole value alive.
+    value: text.split('', VALUE_MAX).join(''),
     at,
   }
 }
