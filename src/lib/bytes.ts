@@ -17,6 +17,32 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0)
 
+/** Copies bytes into memory of their own. `Buffer.from` and `Buffer.concat` use the pool instead. */
+export function ownCopy(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  copy.set(bytes)
+  return copy
+}
+
+/** V8 stores this many bytes inside a typed array. Copying them is cheaper than reading its `buffer`. */
+const INLINE_BYTES_MAX = 64
+/** The values of one response may share buffers of this size. A buffer for each would slow down listings. */
+export const PACKED_BYTES = 2_048
+
+/**
+ * Returns bytes that may be kept for long. A view keeps its whole buffer alive, and a small Buffer is usually a view of
+ * the pool, whose slabs have 64 KiB. They are copied unless they almost fill their buffer, or it has at most
+ * `sharedBytesMax`. The result may be the argument, so use `ownCopy` for memory that is reused.
+ */
+export function ownBytes(bytes: Uint8Array, sharedBytesMax = 0): Buffer {
+  const { length } = bytes
+  const isOwned = length > INLINE_BYTES_MAX && bytes.buffer.byteLength <= Math.max(length + length / 8, sharedBytesMax)
+  return isOwned ? asBuffer(bytes) : ownCopy(bytes)
+}
+
+/** Copies a key that was sliced from a longer string, which it would keep alive. */
+export const ownKey = (key: KeyString): KeyString => keyFromBytes(keyToBytes(key))
+
 export const equalBytes = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0
 
 /** Parses the eight hexadecimal digits that start at `from` into a signed 32-bit integer. They must be valid. */
@@ -48,6 +74,9 @@ export class ByteReader {
   readonly #bytes: Buffer
   #at: number
   readonly #end: number
+  /** The latest copy that `packed` has made, and its offset. */
+  #pack: Buffer | undefined
+  #packAt = 0
 
   constructor(bytes: Uint8Array, start = 0, end: number = bytes.length) {
     this.#bytes = asBuffer(bytes)
@@ -112,12 +141,15 @@ export class ByteReader {
     return this.#bytes.subarray(at, at + length)
   }
 
-  /** The next `length` bytes, in memory of their own or in Node's pool of small buffers. */
-  copy(length: number): Buffer {
+  /** Like `bytes`, but small neighbouring values are views of one copy, which has at most {@link PACKED_BYTES}. */
+  packed(length: number): Buffer {
+    if (length <= INLINE_BYTES_MAX || length > PACKED_BYTES / 2) return this.bytes(length)
     const at = this.#take(length)
-    const copy = Buffer.allocUnsafe(length)
-    this.#bytes.copy(copy, 0, at, at + length)
-    return copy
+    if (this.#pack === undefined || at + length > this.#packAt + this.#pack.length) {
+      this.#pack = ownCopy(this.#bytes.subarray(at, at + PACKED_BYTES))
+      this.#packAt = at
+    }
+    return this.#pack.subarray(at - this.#packAt, at - this.#packAt + length)
   }
 
   skip(length: number): void {

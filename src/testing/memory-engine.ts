@@ -1,5 +1,6 @@
 // An in-memory storage engine, backed by a sorted map. A batch becomes visible and durable when the injected scheduler
 // completes its write, so a simulated crash loses only the write in progress.
+import { ownCopy } from '../lib/bytes.ts'
 import { firstIndex } from '../lib/first-index.ts'
 import { assert, present } from '../lib/assert.ts'
 import type {
@@ -121,7 +122,7 @@ class MemoryEngine implements Engine {
   batch(): EngineBatch {
     const operations: Write[] = []
     return {
-      put: (key, value) => void operations.push({ key: text(key), value: Buffer.from(value) }),
+      put: (key, value) => void operations.push({ key: text(key), value: ownCopy(value) }),
       delete: (key) => void operations.push({ key: text(key), value: undefined }),
       write: async () => await this.#write(operations),
     }

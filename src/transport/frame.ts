@@ -1,6 +1,6 @@
 // Encodes and decodes frames. FORMAT.md has their layout and an example. The reader checks each length before
 // allocating memory, and throws a DecodeError for invalid data.
-import { asBuffer, DecodeError } from '../lib/bytes.ts'
+import { asBuffer, DecodeError, ownCopy } from '../lib/bytes.ts'
 
 /**
  * The first bytes sent in each direction. They let the receiver immediately detect a different protocol, such as HTTP.
@@ -221,12 +221,6 @@ function parseOwned(frame: Buffer): Frame {
 /** Parses the frame at the start of a read buffer, and copies its body. */
 function parseBorrowed(frame: Buffer, frameEnd: number): Frame {
   const end = headerEnd(frame)
-  const body = end === frameEnd ? NO_BYTES : copyOf(frame.subarray(end, frameEnd))
+  const body = end === frameEnd ? NO_BYTES : ownCopy(frame.subarray(end, frameEnd))
   return { type: frame[4]!, header: frame.subarray(PREFIX_BYTES, end), body }
-}
-
-function copyOf(bytes: Buffer): Buffer {
-  const copy = Buffer.allocUnsafeSlow(bytes.length)
-  copy.set(bytes)
-  return copy
 }

@@ -92,7 +92,7 @@ export function decodeReadResponse(reader: ByteReader): BatchReadResponse {
   const flags = decodeFlags(reader, IS_FOUND | HAS_STALENESS | HAS_TTL | HAS_METADATA)
   const revision = reader.varint()
   const stalenessMs = (flags & HAS_STALENESS) === 0 ? undefined : reader.varint()
-  const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFields(reader)
+  const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFields(reader, reader.packed(reader.varint()))
   if ((flags & HAS_METADATA) !== 0) {
     if (entry === undefined) throw new DecodeError(`change metadata without an entry, before offset ${reader.offset}`)
     Object.assign(entry, { origin: e.decodeMetadata(reader) })

@@ -1,7 +1,7 @@
 // Encodes commands and entry payloads (../FORMAT.md). The encoding is canonical: each command has exactly one encoding,
 // and any other input throws a DecodeError. Decoded values are views of the input.
 import { assert } from '../../lib/assert.ts'
-import { ByteReader, ByteWriter, DecodeError, varintLength } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, DecodeError, ownBytes, varintLength } from '../../lib/bytes.ts'
 import { checkClientCommand } from '../command-validation.ts'
 import type { ClientCommand, Command } from '../commands.ts'
 import type { CommandGroup, EntryBatch, GroupTag } from '../log-entries.ts'
@@ -75,7 +75,7 @@ export function encodeEntry(entry: EncodedEntry): Buffer {
     encodeTag(writer, tag)
     writer.varint(body.length).bytes(body)
   }
-  return writer.finish()
+  return ownBytes(writer.finish())
 }
 
 function encodedEntryLength(entry: EncodedEntry): number {

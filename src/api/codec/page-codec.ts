@@ -100,7 +100,7 @@ export const pageFormat: EntryFormat = (entry, target, _view, start) => {
 const putSpan = (source: Buffer, span: ByteSpan, target: Buffer, at: number): number =>
   copySpan(source, span, target, writeVarint(target, at, span.end - span.at))
 
-/** The result shares no memory with `bytes`, so a value that is kept does not keep the page alive. */
+/** Values may be views of `bytes`. */
 export function decodePage(bytes: Uint8Array): BinaryPage<PageEntry> {
   const reader = new ByteReader(bytes)
   const version = reader.uint8()
@@ -123,7 +123,7 @@ function decodePageEntry(reader: ByteReader, keysOnly: boolean): PageEntry {
     createRevision: reader.varint(),
     modRevision: reader.varint(),
     version: reader.varint(),
-    value: keysOnly ? EMPTY_BYTES : reader.copy(reader.varint()),
+    value: keysOnly ? EMPTY_BYTES : reader.packed(reader.varint()),
     contentType: (flags & HAS_CONTENT_TYPE) === 0 ? '' : e.decodeContentType(reader),
     lease: (flags & HAS_LEASE) === 0 ? '' : e.decodeLease(reader),
     ttlMs: (flags & HAS_TTL) === 0 ? undefined : reader.varint(),

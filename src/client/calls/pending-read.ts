@@ -1,6 +1,5 @@
 // A single-key read in a batch.
 import type { BatchRead, BatchReadResponse } from '../../api/codec/batch-reads.ts'
-import { asBuffer } from '../../lib/bytes.ts'
 import type { CallContext } from '../connection/call-context.ts'
 import { GetResult, OCTET_STREAM } from '../entries/entry.ts'
 import { keyString, type Key } from '../entries/keys.ts'
@@ -71,8 +70,7 @@ export function resultOfRead(
   const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
   const facts = {
     key,
-    // Copy small values, so that they do not keep the whole response in memory.
-    value: value.length < COPIED_BYTES_MAX ? Buffer.from(value) : asBuffer(value),
+    value,
     contentType: contentType === '' ? OCTET_STREAM : contentType,
     revision: modRevision,
     createRevision,
@@ -85,6 +83,3 @@ export function resultOfRead(
   }
   return new GetResult(facts, { storeRevision: revision, stalenessMs })
 }
-
-/** Smaller values are copied. Larger values are views into the response buffer, whose size is bounded. */
-const COPIED_BYTES_MAX = 65_536

@@ -1,4 +1,5 @@
 // Leader elections. Candidates wait in a queue; the first one is the leader and publishes a value to observers.
+import { ownBytes } from '../../lib/bytes.ts'
 import { valueBytes } from '../options/commands.ts'
 import type { ClientCore } from '../core.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
@@ -38,7 +39,7 @@ export class Election {
   async campaign(value: string | Uint8Array = '', options: CampaignOptions = {}): Promise<Leadership> {
     checkOptions(options, ALLOWED.campaign)
     const queue = { kind: 'election', name: this.name } as const
-    const held = await acquire(this.#core, queue, { ...options, value: valueBytes(value) })
+    const held = await acquire(this.#core, queue, { ...options, value: ownBytes(valueBytes(value)) })
     return new Leadership(this.#core, this.name, held)
   }
 
@@ -53,7 +54,7 @@ export class Election {
   lead(value: string | Uint8Array, work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Candidacy {
     checkOptions(options, ALLOWED.lead)
     checkFunction(work, 'the second argument of lead(value, work, options)')
-    return new Candidacy(this.#core, this.name, work, { ...options, value: valueBytes(value) })
+    return new Candidacy(this.#core, this.name, work, { ...options, value: ownBytes(valueBytes(value)) })
   }
 
   /** Reads the current leader (linearizably). Resolves with undefined if there is none. */

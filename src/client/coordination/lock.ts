@@ -6,7 +6,7 @@ import { isOtherStore } from '../../api/store-identity.ts'
 import { parseDocument, rejectField, successfulJson } from '../connection/responses.ts'
 import type { ClientCore } from '../core.ts'
 import { decodeText, parseJsonText } from '../entries/entry.ts'
-import { valueOfJson } from '../entries/json.ts'
+import { ownValueOfJson } from '../entries/json.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { issuerOf, setIssuer } from '../errors/issuer.ts'
 import type { Lease } from './lease.ts'
@@ -163,6 +163,6 @@ export const leaderRequest = (name: Key): ClientRequest<Leader | undefined> =>
 export function leaderOf(value: unknown): Leader | undefined {
   const leader = parseShape(electionLeader, value)
   if (leader instanceof Mismatch) return undefined
-  const proclaimed = valueOfJson(leader)
+  const proclaimed = ownValueOfJson(leader)
   return proclaimed && new ElectionLeader(leader, proclaimed)
 }

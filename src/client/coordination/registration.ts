@@ -3,6 +3,7 @@
 //
 // Renewals and updates share one write at a time, which stores the latest value. After the first, each write is
 // conditional on the key's revision, so neither a late duplicate nor an update can replace a newer key.
+import { ownCopy } from '../../lib/bytes.ts'
 import type { PutCommand } from '../../api/commands.ts'
 import { isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
 import { deferred } from '../../lib/deferred.ts'
@@ -101,7 +102,7 @@ export class KeptRegistration implements UpdatableRegistration {
 
   constructor(core: ClientCore, key: Key, value: string | Uint8Array, options: RegistrationOptions) {
     checkOptions(options, ALLOWED.line)
-    this.#put = this.#accepted = putCommand(key, value, {})
+    this.#put = this.#accepted = putCommand(key, ownCopy(valueBytes(value)), {})
     core.drain.admit('keepRegistered')
     this.#core = core
     this.#ttlMs = options.ttlMs
@@ -124,7 +125,7 @@ export class KeptRegistration implements UpdatableRegistration {
 
   async update(value: string | Uint8Array): Promise<void> {
     // The bytes are copied, because they may be written again long after the call.
-    this.#put = { ...this.#put, value: Buffer.from(valueBytes(value)) }
+    this.#put = { ...this.#put, value: ownCopy(valueBytes(value)) }
     const update = ++this.#updates
     while (this.#storedUpdates < update) {
       await this.#write().catch((error: unknown) => {

@@ -3,7 +3,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import { keyOfString, keyText, type Key } from './keys.ts'
 import { OMITTED_VALUE } from './placeholders.ts'
 import { isBranded } from '../../lib/brand.ts'
-import { asBuffer } from '../../lib/bytes.ts'
+import { asBuffer, ownBytes, PACKED_BYTES } from '../../lib/bytes.ts'
 
 /** The argument of the `Entry` constructor: the properties of an entry, except `keyText`. @opaque */
 export interface EntryFacts {
@@ -18,6 +18,12 @@ export interface EntryFacts {
   readonly modifiedAt?: Date | undefined
   readonly modifiedBy?: string | undefined
   readonly note?: string | undefined
+}
+
+/** Applications keep entries for long. A test double in JavaScript may have any value. */
+function ownValue(value: Uint8Array): Uint8Array {
+  if (value === OMITTED_VALUE || !ArrayBuffer.isView(value)) return value
+  return ownBytes(asBuffer(value), PACKED_BYTES)
 }
 
 /** A key and its value at the time of the read. */
@@ -64,8 +70,7 @@ export class Entry implements EntryFacts {
   constructor(facts: EntryFacts) {
     this.key = facts.key
     this.keyText = keyText(facts.key)
-    // A test double in JavaScript may have any value.
-    this.value = ArrayBuffer.isView(facts.value) ? asBuffer(facts.value) : facts.value
+    this.value = ownValue(facts.value)
     this.contentType = facts.contentType
     this.revision = facts.revision
     this.createRevision = facts.createRevision

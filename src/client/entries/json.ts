@@ -1,7 +1,7 @@
 // Parses entries, keys and values from JSON, where they appear as text if they are valid UTF-8 and as base64url
 // otherwise. The parsers return undefined for invalid input.
 import { isCount, type JsonObject } from '../../lib/objects.ts'
-import { fromBase64url } from '../../lib/bytes.ts'
+import { fromBase64url, ownBytes } from '../../lib/bytes.ts'
 import { Entry, OCTET_STREAM } from './entry.ts'
 import type { Key } from './keys.ts'
 
@@ -49,7 +49,14 @@ const textOf = (value: unknown): string | undefined => (typeof value === 'string
 
 export function keyOfJson({ key, key64 }: JsonObject): Key | undefined {
   if (typeof key === 'string') return key
-  return typeof key64 === 'string' ? fromBase64url(key64) : undefined
+  const bytes = typeof key64 === 'string' ? fromBase64url(key64) : undefined
+  return bytes && ownBytes(bytes)
+}
+
+/** For a value that is returned outside an `Entry`, which makes its own copy. */
+export function ownValueOfJson(document: JsonObject): Uint8Array | undefined {
+  const value = valueOfJson(document)
+  return value && ownBytes(value)
 }
 
 export function valueOfJson({ value, value64 }: JsonObject): Uint8Array | undefined {

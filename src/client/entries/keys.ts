@@ -1,7 +1,7 @@
 // Converts keys between the forms used by callers, commands and request paths. Keys are byte sequences; a string
 // represents its UTF-8 encoding.
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { asBuffer, keyFromBytes, keyToBytes, type KeyString } from '../../lib/bytes.ts'
+import { asBuffer, keyFromBytes, keyToBytes, ownBytes, type KeyString } from '../../lib/bytes.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { checkKeyText, noteKeyText } from './placeholders.ts'
 
@@ -47,7 +47,7 @@ export function keyOfString(key: KeyString): Key {
   if (isAscii(key)) return key
   const bytes = keyToBytes(key)
   const text = bytes.toString('utf8')
-  return Buffer.from(text, 'utf8').equals(bytes) ? text : bytes
+  return Buffer.from(text, 'utf8').equals(bytes) ? text : ownBytes(bytes)
 }
 
 /**

@@ -11,7 +11,7 @@ import type { ClientCore } from '../core.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
 import { warn } from '../errors/warning.ts'
 import type { Entry } from '../entries/entry.ts'
-import { entryOfJson, isTime, keyOfJson, valueOfJson } from '../entries/json.ts'
+import { entryOfJson, isTime, keyOfJson, ownValueOfJson } from '../entries/json.ts'
 import { boundString, isKey, keyString, keyText, type Key } from '../entries/keys.ts'
 import { momentText, type Moment } from '../options/moment.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
@@ -353,7 +353,7 @@ const changeOf = (key: Key, item: Infer<typeof change>): Change => ({
   version: item.version,
   bytes: item.bytes,
   ...(item.erased === true && { erased: true }),
-  value: valueOfJson(item),
+  value: ownValueOfJson(item),
   contentType: item.contentType,
   lease: item.lease,
   modifiedAt: dateOf(item.modifiedAt),

@@ -7,7 +7,7 @@
 // with a new token, because tokens must increase, and the waiters behind it may already know theirs.
 import { WAITER_SILENCE_MS, type LeaseId, type LockKind } from '../../api/commands.ts'
 import { assert } from '../../lib/assert.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { ownCopy, type KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { ExpiryQueue, type Expiring } from './expiry-queue.ts'
 import type { LeaseRecord, LeaseTable, QueueEntry } from './lease-table.ts'
@@ -23,8 +23,7 @@ const memoryOf = ({ name, owner, value }: QueueEntry): number =>
 
 const NO_VALUE = Buffer.alloc(0)
 
-/** Copies a value into memory of its own. A view or a pooled copy would keep a much larger buffer alive. */
-const ownCopy = (value: Uint8Array): Uint8Array => (value.length === 0 ? NO_VALUE : Buffer.alloc(value.length, value))
+const ownValue = (value: Uint8Array): Uint8Array => (value.length === 0 ? NO_VALUE : ownCopy(value))
 
 /** An unclaimed lease expires one TTL after its last renewal, so it needs no separate timestamp. */
 const silentAtMs = ({ expiresAtMs, ttlMs }: LeaseRecord): number => expiresAtMs - ttlMs + WAITER_SILENCE_MS
@@ -131,7 +130,7 @@ export class LockTable {
 
   proclaim(contender: QueueEntry, value: Uint8Array): void {
     this.memoryBytes += value.length - contender.value.length
-    contender.value = ownCopy(value)
+    contender.value = ownValue(value)
     this.#dirty.add(contender)
     this.#changed(contender)
   }
@@ -158,7 +157,7 @@ export class LockTable {
   }
 
   #insert(fields: Omit<QueueEntry, 'row' | 'isGone'>, row: TableRow): QueueEntry {
-    const contender: QueueEntry = { ...fields, value: ownCopy(fields.value), isGone: false, row }
+    const contender: QueueEntry = { ...fields, value: ownValue(fields.value), isGone: false, row }
     this.memoryBytes += memoryOf(contender)
     assert(contender.lease.contender === undefined, `lease ${contender.lease.id} has two queue entries`)
     contender.lease.contender = contender

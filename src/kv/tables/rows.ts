@@ -3,7 +3,16 @@
 // state is opened. The state store does not interpret them. An unreadable row stops the node.
 import type { LeaseId, LockKind, SessionId } from '../../api/commands.ts'
 import { present } from '../../lib/assert.ts'
-import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, hexWord, type KeyString } from '../../lib/bytes.ts'
+import {
+  ByteReader,
+  ByteWriter,
+  DecodeError,
+  EMPTY_BYTES,
+  hexWord,
+  ownBytes,
+  ownKey,
+  type KeyString,
+} from '../../lib/bytes.ts'
 import { HashSum, type Hash64 } from '../../lib/hash.ts'
 import { rowHash } from '../digest.ts'
 import { PURGE_ROW_PREFIX } from '../history/purges.ts'
@@ -59,7 +68,8 @@ export class RowWriter {
     if (row.share !== undefined) this.#delta.subtract(row.share)
     if (share !== undefined) this.#delta.add(share)
     row.share = share
-    this.#state.putRow(row, value, isNew)
+    // The row may wait for seconds until it is written to disk.
+    this.#state.putRow(row, value === undefined || value.length === 0 ? value : ownBytes(value), isNew)
   }
 }
 
@@ -123,7 +133,7 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
       return { kind: 'lease', lease: id }
     case 'lk':
       // Copy the key. A slice is an extra object that keeps the whole row key alive.
-      return { kind: 'attachment', lease: id, key: Buffer.from(rest, 'latin1').toString('latin1') }
+      return { kind: 'attachment', lease: id, key: ownKey(rest) }
     case 'ss':
       return { kind: 'session', session: id }
     case RESULTS_PREFIX:

@@ -1,6 +1,6 @@
 // The events of one revision. Each event is created once and shared by all watchers.
 import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
-import { EMPTY_BYTES } from '../../lib/bytes.ts'
+import { EMPTY_BYTES, ownBytes } from '../../lib/bytes.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { KeyRecord, Revision } from '../../kv/types.ts'
 import type { NodeWatchEvent } from '../facade.ts'
@@ -145,9 +145,7 @@ export function sizeOf(events: readonly NodeWatchEvent[]): number {
  */
 export function ownRecord(record: KeyRecord): KeyRecord {
   const { value } = record
-  return value === undefined || value.byteLength === value.buffer.byteLength
-    ? record
-    : { ...record, value: new Uint8Array(value) }
+  return value === undefined ? record : { ...record, value: ownBytes(value) }
 }
 
 function toEvent(record: KeyRecord): NodeWatchEvent {

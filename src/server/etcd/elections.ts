@@ -6,7 +6,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import { ERRORS, QuorateError } from '../../api/errors.ts'
 import { afterPrefix, rangeOfKey, rangeOfPrefix } from '../../api/ranges.ts'
 import { present } from '../../lib/assert.ts'
-import { EMPTY_BYTES, keyFromBytes, keyToBytes, type KeyString } from '../../lib/bytes.ts'
+import { EMPTY_BYTES, keyFromBytes, keyToBytes, ownBytes, type KeyString } from '../../lib/bytes.ts'
 import type { Freshness } from '../../node/facade.ts'
 import {
   keyValue,
@@ -91,7 +91,7 @@ class LockCall<A> implements StreamHandler<Request> {
     const subscription = context.store.lockQueues.open(prefixOf(request.name), 'waiter')
     this.#subscription = subscription
     // The name is copied, so that the request and its value are not retained during the wait.
-    const name = Buffer.from(request.name)
+    const name = ownBytes(request.name)
     this.#enqueue(context, request)
       .then(() => this.#wait(subscription, name))
       .catch((error: unknown) => this.#fail(error))

@@ -5,7 +5,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
-import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
+import { EMPTY_BYTES, ownBytes, type KeyString } from '../../lib/bytes.ts'
 import type { NodeWatchEvent, WatchHandle, WatchSink } from '../../node/facade.ts'
 import { Reservation } from '../budget/memory-budget.ts'
 import { ValueAccess, type BudgetHost } from '../budget/values.ts'
@@ -246,7 +246,7 @@ const isWaiter = (listener: QueueWaiter | QueueObserver): listener is QueueWaite
 /** Copies the value, which may be a view of a much larger buffer. */
 function mirrored(entry: KeyEntry): Mirrored {
   const hasValue = entry.value.length <= MIRRORED_BYTES_MAX
-  const value = hasValue && entry.value.length > 0 ? Buffer.from(entry.value) : EMPTY_BYTES
+  const value = hasValue && entry.value.length > 0 ? ownBytes(entry.value) : EMPTY_BYTES
   return { entry: { ...entry, value }, hasValue, isLoading: false }
 }
 

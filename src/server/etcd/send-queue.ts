@@ -1,5 +1,6 @@
 // Queues the outgoing messages of a streaming call, over gRPC or the gateway. Sending never waits or fails, because
 // events are sent during apply. Unsent messages are charged to the memory budget.
+import { ownBytes } from '../../lib/bytes.ts'
 import { ENTRY_BYTES, TINY_BYTES } from '../budget/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import { drained, writePieces, type ResponseOutput, type ResponsePieces } from '../budget/output.ts'
@@ -40,7 +41,8 @@ export class SendQueue {
       if (!this.#isBusy) this.#start(0)
       return false
     }
-    const bytes = encodeWhole(message)
+    // A client that has stopped reading leaves hundreds of small messages in the output.
+    const bytes = ownBytes(encodeWhole(message))
     if (output.write(bytes)) return true
     this.#start(bytes.length)
     return false
@@ -78,19 +80,19 @@ export class SendQueue {
 /** Charges a queued message. A value that many watches deliver counts once. Returns a function that releases it. */
 function hold(memory: Reservation, message: object): () => void {
   const releases: (() => void)[] = []
-  let ownBytes = 0
+  let unsharedBytes = 0
   const visit = (part: unknown): void => {
     if (typeof part !== 'object' || part === null) return
     if (!(part instanceof Uint8Array)) {
-      ownBytes += ENTRY_BYTES / 2
+      unsharedBytes += ENTRY_BYTES / 2
       for (const inner of Object.values(part)) visit(inner)
     } else if (part.length > TINY_BYTES) releases.push(memory.share(part, part.length))
-    else ownBytes += part.length
+    else unsharedBytes += part.length
   }
   visit(message)
-  memory.charge(ownBytes)
+  memory.charge(unsharedBytes)
   return () => {
-    memory.release(ownBytes)
+    memory.release(unsharedBytes)
     for (const release of releases) release()
   }
 }

@@ -54,7 +54,8 @@ export class EtcdWatch implements WatchSink {
   through = -1
   /** A client would resume the watch after this revision, so no progress response may report an earlier one. */
   position: number
-  readonly #request: WatchCreateRequest
+  /** Omits the keys, which are views of a larger buffer. */
+  readonly #request: Pick<WatchCreateRequest, 'start_revision' | 'prev_kv' | 'fragment' | 'progress_notify'>
   readonly #context: Pick<RpcContext, 'measured' | 'values' | 'store' | 'hasToken'>
   readonly #stream: WatchOwner
   readonly #range: ReturnType<typeof rangeOf>
@@ -73,7 +74,8 @@ export class EtcdWatch implements WatchSink {
   constructor(id: number, request: WatchCreateRequest, context: RpcContext, stream: WatchOwner) {
     this.id = id
     this.position = request.start_revision - 1
-    this.#request = request
+    const { start_revision, prev_kv, fragment, progress_notify } = request
+    this.#request = { start_revision, prev_kv, fragment, progress_notify }
     this.#context = context
     this.#stream = stream
     this.#range = rangeOf(request.key.length === 0 ? FROM_FIRST_KEY : request.key, request.range_end)

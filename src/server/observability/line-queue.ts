@@ -1,6 +1,7 @@
 // Buffers lines for a sink that may be temporarily unwritable, such as a full disk or a stalled reader. Callers never
 // block. Lines are buffered up to a limit, beyond which they are dropped and counted. Every write error is retried,
 // because any of them can be transient.
+import { ownBytes } from '../../lib/bytes.ts'
 import type { LogSink } from './log-sink.ts'
 
 const RETRY_MS_MIN = 1
@@ -57,7 +58,7 @@ export class LineQueue {
       this.#lost++
       return
     }
-    this.#lines.push(bytes)
+    this.#lines.push(ownBytes(bytes))
     this.#bytes += bytes.length
     // Combine the lines logged in the same tick into one write.
     if (this.#isScheduled || this.#inFlight > 0 || this.#timer !== undefined) return

@@ -8,7 +8,7 @@ const ENTRY_POINTS = [
   /^src\/client\/adapters\/(?:keyv|unstorage)\.ts$/,
   /^src\/.*-main\.ts$/,
   /^src\/(?:cli\/quorate\.cts|ui\/app\.ts)$/,
-  /^test\/.*(?:\.(?:test|setup)\.ts|-worker\.(?:ts|mjs))$/,
+  /^test\/.*(?:\.(?:test|setup)\.ts|-worker\.(?:ts|mjs)|-probe\.cjs)$/,
   /^scripts\/(?:(?:build|ci|release|simulation|deploy\/chart\/files|release\/try-kubernetes)\/[^/]+|.*\/index\.ts)$/,
 ]
 const PRODUCT_ENTRY_POINTS = /^src\//

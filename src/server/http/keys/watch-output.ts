@@ -2,6 +2,7 @@
 // which costs about as much as the system call. Here the chunk is framed once for all streams that receive it, and all
 // chunks for one socket in the same tick share a system call.
 import type { Socket } from 'node:net'
+import { ownBytes } from '../../../lib/bytes.ts'
 import type { HttpReply } from '../exchange.ts'
 
 /** The sockets that are corked until the end of this tick. */
@@ -36,4 +37,5 @@ function uncorkAll(): void {
   for (const socket of sockets) socket.uncork()
 }
 
-const frame = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, CRLF])
+const frame = (bytes: Buffer): Buffer =>
+  ownBytes(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, CRLF]))

@@ -3,7 +3,7 @@
 import { QuorateError } from '../../../api/errors.ts'
 import { SLICE_BYTES, SMALL_BYTES } from '../../budget/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
-import { EMPTY_BYTES } from '../../../lib/bytes.ts'
+import { EMPTY_BYTES, ownBytes } from '../../../lib/bytes.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { BodySink, BodyStream, RequestHeaders } from '../exchange.ts'
 
@@ -71,7 +71,7 @@ class Upload implements BodySink {
     if (this.#isOver) return
     if (this.#memory === undefined) return this.#stop(this.#chunks[0] ?? EMPTY_BYTES)
     this.#memory.release(COPIES * Math.max(0, this.#capacity - this.#length))
-    this.#stop(Buffer.concat(this.#chunks, this.#length))
+    this.#stop(ownBytes(Buffer.concat(this.#chunks, this.#length)))
   }
 
   onClose(): void {

@@ -2,7 +2,7 @@
 // as `then[0].put.ttl`, whereas a schema with nested unions could only report that no alternative matched.
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { fromBase64url, keyFromBytes, type KeyString } from '../../../lib/bytes.ts'
+import { fromBase64url, keyFromBytes, ownBytes, type KeyString } from '../../../lib/bytes.ts'
 import { durationOf } from './query.ts'
 
 /** An unpaired surrogate, which is valid in JSON but cannot be encoded as UTF-8. */
@@ -90,12 +90,12 @@ export class JsonObjectReader {
     if (text !== undefined && text64 !== undefined) throw this.error(`can have ${name} or ${name}64, not both`)
     if (text64 === undefined) {
       const plain = this.text(name, bytesMax)
-      return plain === undefined ? undefined : Buffer.from(plain)
+      return plain === undefined ? undefined : ownBytes(Buffer.from(plain))
     }
     const bytes = typeof text64 === 'string' ? fromBase64url(text64) : undefined
     if (bytes === undefined) throw this.error('must be canonical base64url without padding', `${name}64`)
     if (bytes.length > bytesMax) throw this.error(`exceeds the limit of ${bytesMax} bytes`, `${name}64`)
-    return bytes
+    return ownBytes(bytes)
   }
 
   /** Like `bytes`, for a key or a prefix. */

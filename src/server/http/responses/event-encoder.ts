@@ -1,7 +1,7 @@
 // Encodes watch events as server-sent events or NDJSON. Watchers share the encoded text, which is cached for as long as
 // the node references the event or the revision's event array. Large values are instead encoded for each watcher as it
 // reads, because JSON can make a value six times as long.
-import { keyToBytes } from '../../../lib/bytes.ts'
+import { keyToBytes, ownBytes } from '../../../lib/bytes.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import type { NodeWatchEvent } from '../../../node/facade.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
@@ -80,7 +80,8 @@ export class EventEncoder {
       if (isLarge(events)) return this.#lazy(events, revision)
       if (events.length === 1) return this.#single(events[0]!, revision)
       const last = events.length - 1
-      text = Buffer.concat(events.map((event, at) => this.#single(event, at === last ? revision : undefined)))
+      const parts = events.map((event, at) => this.#single(event, at === last ? revision : undefined))
+      text = ownBytes(Buffer.concat(parts))
       this.#ofRevision.set(events, text)
     }
     return text
@@ -90,7 +91,7 @@ export class EventEncoder {
     const texts = id === undefined ? this.#ofEvent : this.#ofLastEvent
     let text = texts.get(event)
     if (text === undefined) {
-      text = Buffer.from(this.event(event.kind, dataOf(event), id))
+      text = ownBytes(Buffer.from(this.event(event.kind, dataOf(event), id)))
       texts.set(event, text)
     }
     return text
