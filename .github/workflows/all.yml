@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        parts: [quick unit, core clusters, weekly, mutations, full, storage, simulation models, etcd platforms applications]
+        parts: [quick unit, core clusters, weekly, mutations soak, full, storage, simulation models, etcd platforms applications]
     runs-on: ubuntu-latest
     timeout-minutes: 180
     steps:

@@ -28,6 +28,7 @@ if is_wanted storage; then
   group 'stale reads' npx tsx scripts/simulation/stale-reads.ts --seed "$seed"
   finish_background
 fi
+is_wanted soak && group 'soak at the fast pace' npm run --silent soak -- --fast --out "$work/soak"
 if is_wanted simulation; then
   group 'simulation' simulate --seeds 300
   group 'simulation of membership changes' simulate --changes --seeds 50

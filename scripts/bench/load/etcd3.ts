@@ -46,7 +46,12 @@ export interface Etcd3 extends KeyValues {
 }
 
 /** Returns a function that creates clients with their own connections. `ca` is the CA's certificate, for TLS. */
-export function etcd3Connector(module: string, hosts: readonly string[], ca?: string): () => Etcd3 {
+export function etcd3Connector(
+  module: string,
+  hosts: readonly string[],
+  ca?: string,
+  auth?: Readonly<Record<'username' | 'password', string>>,
+): () => Etcd3 {
   const library = createRequire(import.meta.url)(module) as { readonly Etcd3: new (options: object) => Etcd3 }
   const credentials = ca === undefined ? undefined : { rootCertificate: Buffer.from(ca) }
   // gRPC would send the IP address as the server name, which TLS does not permit.
@@ -57,6 +62,7 @@ export function etcd3Connector(module: string, hosts: readonly string[], ca?: st
     new library.Etcd3({
       hosts,
       credentials,
+      auth,
       grpcOptions: { ...serverName, 'grpc.primary_user_agent': `c${clients++}` },
     })
 }
