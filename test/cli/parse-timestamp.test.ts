@@ -1,6 +1,8 @@
-// Tests parsing of the timestamps for `restore --at`.
-import { afterEach, beforeEach, expect, it } from 'vitest'
+// Tests parsing of the timestamps for `restore --at` and the history commands.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { parseTimestamp } from '../../src/cli/backup/parse-timestamp.ts'
+import { missingZoneWarnings } from '../../src/cli/backup/archive.ts'
+import { parsePointInTime } from '../../src/cli/history/point-in-time.ts'
 
 const zone = process.env.TZ
 beforeEach(() => (process.env.TZ = 'America/New_York'))
@@ -48,4 +50,49 @@ it.each([
   '2026-03/01',
 ])('%s is ambiguous or invalid', (text) => {
   expect(parseTimestamp(text)).toBeUndefined()
+})
+
+describe.each(['UTC', 'Asia/Tokyo', 'Asia/Kolkata', 'America/Los_Angeles'])('in the zone %s', (name) => {
+  beforeEach(() => void (process.env.TZ = name))
+  const now = new Date('2026-06-01T00:00:00Z')
+
+  it.each([
+    '2026-03-01T09:30:00Z',
+    '20260301T183000+0900',
+    '2026/03/01 04:30 -05',
+    '2026.03.01 15:00 UTC+5:30',
+    '2026-03-01 18:30:00 +0900',
+    'Sun, 01 Mar 2026 09:30:00 GMT',
+    'Sun, 1 Mar 2026 01:30:00 -0800',
+    'Sunday, 01-Mar-26 09:30:00 GMT',
+    'Sun Mar  1 09:30:00 UTC 2026',
+    'Sun Mar  1 09:30:00 AM UTC 2026',
+    'Sun 01 Mar 2026 09:30:00 AM UTC',
+    'Sun Mar  1 15:15:00 +0545 2026',
+    'Sun Mar 1 18:30:00 2026 +0900',
+    'Sat Feb 28 23:30:00 2026 -1000',
+    'Sun Mar 01 2026 10:30:00 GMT+0100',
+    'Sun 2026-03-01 09:30:00 UTC',
+    'March 1, 2026 10:30:00.000+01:00',
+    '01-Mar-2026 09:30 Z',
+  ])('every command applies the zone of %s', (text) => {
+    const expected = new Date('2026-03-01T09:30:00Z')
+    expect(parseTimestamp(text)).toBe(expected.getTime())
+    expect(parsePointInTime(text, now).moment).toEqual(expected)
+    expect(missingZoneWarnings({ at: text })).toEqual([])
+  })
+
+  it.each(['2026-03-01 09:30', '20260301T0930', 'Mar 1 09:30', '1 mar 2026 9:30am'])('%s is local', (text) => {
+    expect(parsePointInTime(text, now).moment).toEqual(new Date(2026, 2, 1, 9, 30))
+  })
+
+  it('no command guesses a year', () => {
+    const texts = ['Jan 2', '2 January', 'Fri Jan 2', 'Fri, 02 Jan', 'Fri 1/2', 'Fri'].flatMap((day) =>
+      ['', ' 14', ' 1433', ' 14:33', ' 14:33:20.2001', ' 2:33 PM'].flatMap((time) =>
+        ['UTC', 'Z', 'GMT+0100', '+0900', '-05:00'].map((offset) => `${day}${time} ${offset}`),
+      ),
+    )
+    for (const text of [...texts, 'jan 2 1433', '123456', '201411', '12340506'])
+      expect([parseTimestamp(text), parsePointInTime(text, now)], text).toEqual([undefined, undefined])
+  })
 })

@@ -245,7 +245,7 @@ it.each([
   ]
   expect((await run(args)).stderr).toMatch(warns ? /^warning: .* read as UTC; .* --at \S+\+09:00\n$/ : /^$/)
   expect((await contentOf(dataDir)).a).toBe('1')
-  const { stdout, stderr } = await run([...args, '--json', '--data-dir', `${dataDir}-json`])
+  const { stdout, stderr } = await run([...args.with(3, `${dataDir}-json`), '--json'])
   const { warnings } = JSON.parse(stdout)
   expect(warnings).toEqual(warns ? [expect.stringContaining('read as UTC')] : [])
   expect(stderr).toBe(warns ? `${JSON.stringify({ warning: warnings[0] })}\n` : '')

@@ -224,7 +224,11 @@ function parseRestoreTarget({ at, revision, acceptLoss }: RestoreTargetOptions):
     acceptsLoss: acceptLoss,
   }
   if (at !== undefined && goal.atMs === undefined)
-    throw new CommandFailure('BAD_TIME', EXIT.usage, `--at must be a time such as ${timeText(Date.now())}, not ${at}`)
+    throw new CommandFailure(
+      'BAD_TIME',
+      EXIT.usage,
+      `--at must be a time such as ${timeText(Date.now())}, with the year, not ${at}`,
+    )
   // A time in the future indicates a wrong clock, and the restore could then include writes that it should omit.
   if (goal.atMs !== undefined && goal.atMs > Date.now() + CLOCK_SKEW_MS_MAX)
     throw new CommandFailure(

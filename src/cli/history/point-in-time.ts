@@ -3,7 +3,7 @@
 import { InvalidArgumentError } from 'commander'
 import type { FoundMoment, Moment } from '../../client/index.ts'
 import { parseDurationMs } from '../../lib/duration.ts'
-import { parseTimestamp } from '../backup/parse-timestamp.ts'
+import { hasZone, parseTimestamp, YEAR_MIN } from '../backup/parse-timestamp.ts'
 
 export interface PointInTimeArgument {
   /** The value to send in requests. A relative time is resolved with the node's clock. */
@@ -21,7 +21,7 @@ const DATE =
   /^(?:(?<first>\d\d?)\.?\s+(?<name>[a-z]{3,9})|(?<other>[a-z]{3,9})\s+(?<last>\d\d?),?)(?:\s+(?<year>\d{4}))?$/
 
 const PROBLEM =
-  "It must be a time such as 10:30, yesterday, '2 hours ago', 'friday 17:00' or 2026-12-18, or a revision such as r812."
+  "It must be a time such as 10:30, yesterday, '2 hours ago', 'friday 17:00' or 2026-12-18, or a revision such as r812. A time with a zone needs a full date, with the year."
 
 /** The argument parser for commander. */
 export function pointInTimeArgument(text: string): PointInTimeArgument {
@@ -49,9 +49,8 @@ export function parsePointInTime(input: string, now: Date): PointInTimeArgument 
 export function parseLocalTimestamp(text: string): Date | undefined {
   const atMs = parseTimestamp(text)
   if (atMs === undefined) return undefined
-  const hasZone = parseTimestamp(`${text} Z`) === undefined
   const utc = new Date(atMs)
-  if (hasZone) return utc
+  if (hasZone(text)) return utc
   const [year, month, day] = [utc.getUTCFullYear(), utc.getUTCMonth(), utc.getUTCDate()]
   return new Date(
     year,
@@ -107,7 +106,7 @@ function parseDate(text: string, now: Date, [hour, minute, second]: TimeOfDay): 
   const { first, name, other, last, year } = DATE.exec(text)?.groups ?? {}
   const month = MONTHS.indexOf((name ?? other ?? '').slice(0, 3))
   const day = Number(first ?? last)
-  if (month < 0) return undefined
+  if (month < 0 || Number(year) < YEAR_MIN) return undefined
   const inYear = (number: number): Date => new Date(number, month, day, hour, minute, second)
   const found = inYear(year === undefined ? now.getFullYear() : Number(year))
   if (found.getMonth() !== month) return undefined
