@@ -10,3 +10,6 @@ export function parseUrl(text: string, base?: string): URL | undefined {
 }
 
 export const isBucket = (place: string): boolean => place.startsWith('s3://')
+
+/** Whether a backup destination looks like a URL, but would be used as a local path. One letter is a Windows drive. */
+export const isUnsupportedUrl = (place: string): boolean => !isBucket(place) && /^[a-z][a-z\d+.-]+:\//i.test(place)

@@ -9,11 +9,13 @@
 // The high bit of the format marks an encrypted frame. In an encrypted backup, that is every frame but the preamble.
 // Corruption, truncation and misplaced frames are all detected without decompressing anything.
 import { createHash } from 'node:crypto'
+import { Readable } from 'node:stream'
 import { asBuffer, ByteWriter } from '../../lib/bytes.ts'
 import { crc32 } from '../../lib/checksum.ts'
 import { BackupError, BackupKeyError } from './errors.ts'
 import { checkClusterVersion, parsePreamble, type Preamble } from './preamble.ts'
 import { BackupCipher, keyIdOf } from './cipher.ts'
+import { withoutExternalCompression } from './external-compression.ts'
 
 const KINDS = { preamble: 3, state: 4, entries: 5, end: 6 } as const
 type Kind = keyof typeof KINDS
@@ -97,6 +99,17 @@ export async function isWrittenWith(chunks: AsyncIterable<Uint8Array>, key: Uint
 export async function readPreamble(chunks: AsyncIterable<Uint8Array>): Promise<Preamble> {
   const { sealed: _, ...preamble } = await readFirstFrame(new FrameReader(chunks))
   return preamble
+}
+
+/** Whether the bytes start like a backup, which may be gzipped. */
+export async function isBackup(bytes: Uint8Array): Promise<boolean> {
+  try {
+    const first = await new FrameReader(withoutExternalCompression(Readable.from([bytes]), 'the file')).next()
+    return first?.kind === 'preamble'
+  } catch (error) {
+    if (error instanceof BackupError) return false
+    throw error
+  }
 }
 
 async function readFirstFrame(reader: FrameReader): Promise<ReturnType<typeof parsePreamble>> {

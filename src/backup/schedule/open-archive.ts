@@ -4,6 +4,7 @@ import { hasCredentials, withoutSecrets } from '../../lib/secrets.ts'
 import { isBucket } from '../../lib/url.ts'
 import { readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
+import { isBackup } from '../format/frames.ts'
 import { Archive } from './archive.ts'
 import { DirectoryBackend } from './directory-backend.ts'
 import { SubprocessBackend } from './subprocess-backend.ts'
@@ -38,7 +39,12 @@ export async function openArchive(options: OpenArchiveOptions): Promise<Archive>
   const directory = (): ArchiveBackend =>
     signal === undefined ? new DirectoryBackend(to) : new SubprocessBackend(to, { signal, writer, driveFile })
   const backend = isBucket(to) ? await bucketBackend(options) : directory()
-  return new Archive(backend, await readKeyFiles(keyFile))
+  const keys = await readKeyFiles(keyFile)
+  if (keys[0] !== undefined && (await isBackup(keys[0])))
+    options.onNotice?.(
+      '--backup-key-file is a backup, not a key; new backups can be restored only with that exact file',
+    )
+  return new Archive(backend, keys)
 }
 
 async function bucketBackend({ to, region, endpoint, signal, onNotice }: OpenArchiveOptions): Promise<ArchiveBackend> {
@@ -62,6 +68,6 @@ async function readKeyFile(file: string): Promise<Buffer> {
   if (key.length >= KEY_BYTES_MIN) return key
   throw new ArchiveError(
     'BAD_KEY',
-    `${file} has only ${key.length} bytes, which is too short for a key. An existing backup needs its original key. For new backups, generate one with: openssl rand -out ${file} 32`,
+    `${file} has only ${key.length} bytes, which is too short for a key. An existing backup needs its original key. For new backups, generate a key in another file: openssl rand -out NEW_FILE 32`,
   )
 }

@@ -1,5 +1,6 @@
 // Arguments, options and help of `backup`, `restore` and `recover`. The implementations are loaded on demand.
-import { Option, type Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
+import { isUnsupportedUrl } from '../../lib/url.ts'
 import { processIo, type DataIo } from '../shared/data-io.ts'
 import { storeName, withCommonOptions, withConnectionOptions } from '../shared/data-options.ts'
 import { location } from '../shared/usage-errors.ts'
@@ -71,7 +72,7 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     .description('Saves the entire state of one store, by default main, or of all stores.')
   const create = command
     .command('create', { isDefault: true, hidden: true })
-    .argument('<TARGET>', 'a file, a directory, s3://BUCKET/PREFIX, or - for standard output', location)
+    .argument('<TARGET>', 'a file, a directory, s3://BUCKET/PREFIX, or - for standard output', backupTarget)
     .option('--key-file <FILE>', 'encrypt the backup with the key in this file')
     .addOption(
       new Option(
@@ -138,6 +139,13 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
   command.enablePositionalOptions()
   registerRestore(program, io)
   registerRecover(program, io)
+}
+
+function backupTarget(text: string): string {
+  if (!isUnsupportedUrl(location(text))) return text
+  throw new InvalidArgumentError(
+    'The only supported URL is s3://BUCKET/PREFIX; --backup-endpoint selects an S3-compatible service. For a local path, put ./ before it.',
+  )
 }
 
 function registerRecover(program: Command, io: DataIo): void {

@@ -4,7 +4,7 @@ import { createReadStream, promises as fs } from 'node:fs'
 import { join, sep } from 'node:path'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import { ClientError } from '../../client/index.ts'
-import { readBackup, writeBackup, type BackupKeys, type OpenedBackup } from '../../backup/format/frames.ts'
+import { isBackup, readBackup, writeBackup, type BackupKeys, type OpenedBackup } from '../../backup/format/frames.ts'
 import { withoutExternalCompression } from '../../backup/format/external-compression.ts'
 import type { Preamble } from '../../backup/format/preamble.ts'
 import { restoreBackup } from '../../restore/from-backup.ts'
@@ -60,6 +60,7 @@ async function saveTo(
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<SavedBackup | undefined> {
   const [key] = await readKeyFiles(options.keyFile)
+  if (key !== undefined) await checkKey(target, key)
   const progress = new ProgressLine(io.stderr, { verb: 'saved', unit: 'bytes' })
   const { preamble, parts } = await readBackup(withProgress(chunks, progress), undefined)
   if (isBucket(target)) {
@@ -82,6 +83,18 @@ async function saveTo(
     }
   })
   return { file, bytes: size, preamble }
+}
+
+/** Either mistake would overwrite the key of all earlier backups. */
+async function checkKey(target: string, key: Buffer): Promise<void> {
+  if (await isBackup(key))
+    throw usageError('--key-file is a backup, not a key, so nothing was written; check the order of the arguments')
+  // The content also identifies a key that is reached through a link or a pipe.
+  const existing = await fs.stat(target).catch(() => undefined)
+  if (existing?.isFile() === true && existing.size === key.length && key.equals(await fs.readFile(target)))
+    throw usageError(
+      `${target} holds the key in --key-file, so it was not overwritten; choose another file for the backup`,
+    )
 }
 
 async function reportSaved(

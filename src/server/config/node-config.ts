@@ -19,6 +19,7 @@ import { readAdminToken } from './admin-token.ts'
 import { readPeerSecrets } from './peer-secret.ts'
 import type { ConfigInput, SettingName } from './settings.ts'
 import { readSettings, type MergedSettings } from './sources.ts'
+import { isUnsupportedUrl } from '../../lib/url.ts'
 
 /** The complete configuration of a node. */
 export interface NodeConfig {
@@ -174,7 +175,16 @@ export function loadConfig(input: ConfigInput): LoadedConfig {
     backup: backupOf(values),
     ...security,
   })
-  return { config, warnings: [...settings.warnings, ...warnings, ...schemeWarning(config), ...exposureWarning(config)] }
+  return {
+    config,
+    warnings: [
+      ...settings.warnings,
+      ...warnings,
+      ...schemeWarning(config),
+      ...exposureWarning(config),
+      ...backupWarning(config),
+    ],
+  }
 }
 
 /** Configuration fields that take the value of a setting unchanged. */
@@ -236,6 +246,13 @@ function defaultUrl(listen: Address, tls: TlsConfig | undefined): string | undef
 function schemeWarning({ advertise, tls }: NodeConfig): string[] {
   if (tls?.mode !== 'require' || advertise?.startsWith('http:') !== true) return []
   return [`--advertise ${advertise} should begin with https://, because --tls require rejects plain HTTP`]
+}
+
+function backupWarning({ backup }: NodeConfig): string[] {
+  if (backup === undefined || !isUnsupportedUrl(backup.to)) return []
+  return [
+    '--backup-to looks like a URL, but is used as a local directory; the only supported URL is s3://BUCKET/PREFIX',
+  ]
 }
 
 function exposureWarning({ listen, tls }: NodeConfig): string[] {

@@ -1,0 +1,80 @@
+// Runs commands with ordinary mistakes against a real node.
+import { randomBytes } from 'node:crypto'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import pino from 'pino'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { loadConfig } from '../../src/server/config/index.ts'
+import { startNode } from '../../src/server/start-node.ts'
+import { run } from './data-harness.ts'
+
+const [home, directory] = [process.cwd(), mkdtempSync(join(tmpdir(), 'quorate-mistakes-'))]
+const NODE = {
+  name: 'n1',
+  'data-dir': 'n1',
+  listen: '127.0.0.1:0',
+  'peer-listen': '127.0.0.1:0',
+  'initial-cluster': 'n1=127.0.0.1:7701',
+}
+const configWith = (flags) => loadConfig({ flags: { ...NODE, ...flags }, env: {} })
+let node
+
+beforeAll(async () => {
+  process.chdir(directory)
+  node = await startNode(
+    configWith({ 'backup-to': 'nfs://backups', 'found-empty': 'yes' }).config,
+    pino({ level: 'silent' }),
+  )
+  process.env.QUORATE_ENDPOINTS = `127.0.0.1:${node.httpAddress.port}`
+  process.env.QUORATE_TIMEOUT = '30s'
+})
+afterAll(async () => {
+  await node?.close()
+  process.chdir(home)
+  rmSync(directory, { recursive: true, force: true })
+})
+
+async function quorate(line, options) {
+  const { stdout, stderr, exitCode = 0 } = await run(line.split(' '), options)
+  return { stdout: stdout.toString(), stderr, exitCode }
+}
+
+const ends = (exitCode, text) => ({ exitCode, stderr: expect.stringMatching(text) })
+
+it('txn warns about a repeated field, but not about text that resembles one', async () => {
+  const put = (fields) => quorate('txn', { stdin: `{"then":[{"put":{"key":"t",${fields}}},{"get":{"key":"t"}}]}` })
+  expect(await put(String.raw`"value":"1","\u0076alue":"2"`)).toMatchObject(ends(0, /^warning: the field "value".*\n$/))
+  expect((await quorate('get t')).stdout).toBe('2')
+  expect(await put(String.raw`"value":"\"key\":}\\"`)).toMatchObject(ends(0, /^$/))
+})
+
+describe('backup', () => {
+  it.each(['gs://b/p/', 'S3://b/', 's3:/b/', 'file:///b/', 'az://b --all-stores'])('rejects %s', async (target) => {
+    expect(await quorate(`backup ${target}`)).toMatchObject(ends(2, /only supported URL/))
+    expect(readdirSync('.')).not.toContain(target.split('/')[0])
+  })
+
+  it('a node with such a URL starts, but warns', () => {
+    expect(configWith({ 'backup-to': 'gs://b' }).warnings).toEqual([expect.stringContaining('local directory')])
+    for (const to of ['s3://b', 'C:/b', './gs://b']) expect(configWith({ 'backup-to': to }).warnings).toEqual([])
+  })
+
+  it('never overwrites its key, and takes no backup for a key', async () => {
+    // A random key can start like a compressed file.
+    const key = Buffer.concat([Buffer.of(0x1f, 0x8b), randomBytes(30)])
+    writeFileSync('key', key)
+    symlinkSync('key', 'link')
+    for (let i = 0; i < 2; i++) expect(await quorate('backup today --key-file key')).toMatchObject(ends(0, /^$/))
+    writeFileSync('today.gz', gzipSync(readFileSync('today')))
+    for (const files of ['key today', 'key today.gz', 'new/ today', '- today', './key key', 'link key', 'key link'])
+      expect(await quorate(`backup ${files.replace(' ', ' --key-file ')}`), files).toMatchObject(ends(2, /--key-file/))
+    expect(readFileSync('key')).toEqual(key)
+  })
+
+  it('does not advise overwriting a short key', async () => {
+    writeFileSync('short', 'short')
+    expect(await quorate('backup today --key-file short')).toMatchObject(ends(2, /-out NEW_FILE/))
+  })
+})
