@@ -64,3 +64,33 @@ it('the leader is demoted even if its first transfer fails', async () => {
   for (const name of cluster.followers) cluster.disk(name).appends.open()
   expect(await cluster.settled(response)).toMatchObject({ voters: 2 })
 })
+
+describe.each([
+  ['a transfer', (node) => node.transferLeadership(undefined)],
+  ['the end of an upgrade', (node) => node.raiseClusterVersion(undefined, [])],
+])('%s that a follower forwards', (_, request) => {
+  it('has an unknown outcome if the leader does not respond', async () => {
+    cluster.latencyMs = 12
+    const failure = request(cluster.node(cluster.followers[0]!)).catch((error) => error)
+    cluster.crash(cluster.leader!)
+    expect(await cluster.settled(failure)).toMatchObject({ code: 'NO_LEADER', outcome: 'unknown' })
+  })
+
+  it('is not applied, and so can be retried, if the leader is already disconnected', async () => {
+    const follower = cluster.node(cluster.followers[0]!)
+    cluster.crash(cluster.leader!)
+    await cluster.advance(TICK_MS)
+    await expect(cluster.settled(request(follower))).rejects.toMatchObject({
+      code: 'NO_LEADER',
+      outcome: 'not-applied',
+    })
+  })
+})
+
+it('a transfer has an unknown outcome if the leader steps down without knowing its successor', async () => {
+  const { leader, followers } = cluster
+  cluster.latencyMs = 12
+  const transfer = cluster.node(leader!).transferLeadership(followers[0])
+  cluster.isolate(leader!)
+  await expect(cluster.settled(transfer)).rejects.toMatchObject({ code: 'CONFLICT', outcome: 'unknown' })
+})

@@ -297,6 +297,7 @@ export class ControlPlane {
       throw new QuorateError(
         'CONFLICT',
         'No other member took over in time; the target may be unreachable or too far behind.',
+        raft.isLeader && !raft.isTransferring ? {} : { outcome: 'unknown' },
       )
     }
   }
@@ -325,12 +326,15 @@ export class ControlPlane {
     leaderId = this.#driver.raft.leaderId,
   ): Promise<unknown> {
     if (leaderId === undefined) throw noLeader()
+    // Clients do not retry these after an unknown outcome, so reject them if the leader is disconnected.
+    const isSentOnce = kind === 'transfer' || kind === 'raise-version'
+    if (isSentOnce && this.#ports.transport.hello(leaderId) === undefined) throw noLeader()
     const response = await this.#ports.transport.control(leaderId, kind, body, timeoutMs).catch((error: unknown) => {
       throw new QuorateError(
         'NO_LEADER',
         `The request to the leader failed: ${messageOf(error)}.`,
-        // A membership request may have reached the leader, so its outcome is unknown.
-        kind === 'members' ? { outcome: 'unknown' } : {},
+        // A request for a change may have reached the leader, so its outcome is unknown.
+        isSentOnce || kind === 'members' ? { outcome: 'unknown' } : {},
       )
     })
     return valueOf(response)

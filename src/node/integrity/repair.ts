@@ -71,12 +71,16 @@ export class Repair {
       await transferLeadership(undefined)
       return this.#discardState(reason)
     }
+    const isConnected = transport.hello(member) !== undefined
     try {
+      if (!isConnected) throw new Error('there is no connection to it')
       await transport.control(member, 'distrust', { reason }, REQUEST_TIMEOUT_MS)
     } catch (error) {
       throw new QuorateError(
         'CONFLICT',
         `${roster.nameOf(member)} could not be told to discard its state: ${String(error)}`,
+        // The member may have acted on a request whose response was lost.
+        isConnected ? { outcome: 'unknown' } : {},
       )
     }
   }
