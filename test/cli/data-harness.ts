@@ -30,6 +30,8 @@ export interface RunOptions {
   readonly onStderr?: (text: string) => void
   /** Replaces stdout. */
   readonly stdout?: OutputStream
+  /** Replaces stderr. */
+  readonly stderr?: OutputStream
 }
 
 /** A commander program that throws instead of exiting the process. */
@@ -51,10 +53,12 @@ export async function run(args: readonly string[], options: RunOptions = {}): Pr
   const io: DataIo = {
     stdin: Object.assign(stdin, { isTTY: options.isTTY === true }),
     stdout: options.stdout ?? sink(options.isTTY === true, (chunk) => stdout.push(chunk)),
-    stderr: sink(options.isTTY === true, (chunk) => {
-      stderr += chunk.toString()
-      options.onStderr?.(chunk.toString())
-    }),
+    stderr:
+      options.stderr ??
+      sink(options.isTTY === true, (chunk) => {
+        stderr += chunk.toString()
+        options.onStderr?.(chunk.toString())
+      }),
     onSignals(signals, callback) {
       const listener = { signals, callback }
       listeners.add(listener)

@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
 import { run } from './data-harness.ts'
+import { callsWith } from './exit-code-cases.ts'
 
 const [home, directory] = [process.cwd(), mkdtempSync(join(tmpdir(), 'quorate-mistakes-'))]
 const NODE = {
@@ -77,4 +78,63 @@ describe('backup', () => {
     writeFileSync('short', 'short')
     expect(await quorate('backup today --key-file short')).toMatchObject(ends(2, /-out NEW_FILE/))
   })
+})
+
+describe('if the output fails', () => {
+  const full = { write: (_, done) => done(new Error('no space left')), on() {}, off() {} }
+  const READS =
+    /^(?:get|log|diff|export|status|cluster|support|backup|\w+ (?:list|self|status|balance)|member add)\b|--dry-run/
+  // These print nothing, or do not use the client.
+  const calls = callsWith((name) => name).filter(([words]) => !words.includes('--') && !words.includes('--check'))
+
+  async function failureOf(line, stdin) {
+    const { exitCode, stderr } = await quorate(`${line} --json`, { stdout: full, stdin })
+    return [exitCode, JSON.parse(stderr).error.outcome]
+  }
+
+  beforeAll(async () => {
+    writeFileSync('export', '{"imported":"1"}')
+    writeFileSync('pruned', '{"p/a":"1"}')
+    for (const line of ['put a text', 'put none-listed 1', 'backup backup']) await quorate(line)
+  })
+
+  it.each([
+    ...calls.flatMap(([words, exitCode]) => (exitCode === 0 && words[0] !== 'support' ? [words.join(' ')] : [])),
+    'import pruned --prune p/ --dry-run',
+    'import pruned --prune p/',
+    'revert p/ --to r1 --dry-run',
+    'del --prefix p/ --batches',
+    'compact 1',
+    'transfer-leader n1',
+    'lock held',
+    'restore backup --data-dir restored --name n1 --copy',
+  ])('%s reports whether it may have changed something', async (line) => {
+    expect(await failureOf(line)).toEqual(READS.test(line) ? [1, 'not-applied'] : [6, 'unknown'])
+  })
+
+  it('a transaction counts only if its branch writes', async () => {
+    const put = '[{"put":{"key":"t","value":"1"}}]'
+    for (const [branches, expected] of [
+      [`"then":${put}`, [1, 'not-applied']],
+      ['"else":[{"get":{"key":"t"}}]', [1, 'not-applied']],
+      [`"else":[{"txn":{"then":${put}}}]`, [6, 'unknown']],
+    ])
+      expect(await failureOf('txn', `{"if":[{"key":"a","version":0}],${String(branches)}}`)).toEqual(expected)
+    expect(await failureOf('put a 1 --if-absent')).toEqual([4, 'not-applied'])
+  })
+
+  it('the exit code is right even without stderr', async () => {
+    expect((await quorate('add once', { stdout: full, stderr: full })).exitCode).toBe(6)
+    expect(await quorate('add once -m a -m b', { stderr: full })).toMatchObject({ exitCode: 0, stdout: '2\n' })
+  })
+
+  it('a pruning import still prints its undo', async () => {
+    expect(await quorate('import pruned --prune p/', { stdout: full })).toMatchObject(ends(6, /quorate revert/))
+  })
+})
+
+it('a partial import keeps its exit code, but does not say not-applied', async () => {
+  const [entry] = (await quorate('export --prefix t')).stdout.split('\n')
+  const result = await quorate('import - --from-prefix t --to-prefix u --json', { stdin: `${entry}\n` })
+  expect(result).toMatchObject(ends(1, /"INCOMPLETE".*"outcome":"unknown"/))
 })

@@ -23,6 +23,7 @@ import { removedFromAccount, removedFromRole } from './removals.ts'
 import { backUpToken, restoreToken } from './token-backup.ts'
 import { deliverToken, isEmptyFile, tokenPathOf, type TokenDestination } from './token-output.ts'
 import { suggestedCommand } from '../shared/suggested-command.ts'
+import { recorded } from '../shared/outcome.ts'
 
 export interface TokenOptions extends CommonOptions {
   readonly output?: string
@@ -143,7 +144,7 @@ export const change = (
     const removals = new Set<string>()
     const apply = async ({ client }: SelectedStore): Promise<void> => {
       const removal = describeRemoval?.(await client.auth.list(undefined, { signal }))
-      await client.auth.change(what, { signal }).catch((error: unknown) => {
+      await recorded(io, client.auth.change(what, { signal })).catch((error: unknown) => {
         if (!(error instanceof ClientError)) throw error
         // A retry could no longer see what was there.
         if (removal !== undefined && error.outcome === 'unknown') removals.add(`possibly ${removal}`)

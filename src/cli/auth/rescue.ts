@@ -15,6 +15,7 @@ import { applyToAll } from './all-shards.ts'
 import { issueToken } from './auth.ts'
 import { tokenPathOf } from './token-output.ts'
 import { suggestedCommand } from '../shared/suggested-command.ts'
+import { mayHaveChanged } from '../shared/outcome.ts'
 
 const TIMEOUT_MS = 10_000
 
@@ -58,6 +59,7 @@ async function run({ io, shards }: CommandContext, options: RescueOptions): Prom
     await applyToAll(shards.slice(1), register, { applied: shards.slice(0, 1), remedy })
     return exitCode
   } catch (error) {
+    if (mayHaveChanged(io)) throw error
     const message = `cannot create an admin token: ${messageOf(error)}`
     if (error instanceof NoResponseError) throw new CommandFailure('UNAVAILABLE', EXIT.unavailable, message)
     if (error instanceof CommandFailure && error.code !== 'OUTPUT') throw error

@@ -17,6 +17,7 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import { isStdout } from '../shared/files.ts'
 import { CommandFailure, EXIT, warn, writeJson } from '../shared/output.ts'
 import { withConnection, type ConnectionFlags } from '../shared/suggested-command.ts'
+import { recorded } from '../shared/outcome.ts'
 
 /** Disk space that is reserved in advance; enough for any token. */
 const RESERVED_BYTES = 256
@@ -44,7 +45,7 @@ export async function deliverToken<T extends { readonly token: string | null }>(
   const path = tokenPathOf(options)
   if (path === undefined) await write(io.stdout, '')
   const file = path === undefined ? undefined : SecretFile.claim(path)
-  const created = await create().catch((error: unknown) => {
+  const created = await recorded(io, create()).catch((error: unknown) => {
     file?.drop()
     throw error
   })

@@ -10,6 +10,7 @@ import { storeNames } from '../shared/omitted-stores.ts'
 import { CommandFailure, EXIT, usageError } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { backup, type BackupOptions } from './backup.ts'
+import { recordChange } from '../shared/outcome.ts'
 
 /** A store that fails does not keep the others from being saved. The exit code is that of the first failure. */
 export const backupAllStores = (io: DataIo, target: string, options: BackupOptions): Promise<void> =>
@@ -28,6 +29,7 @@ export const backupAllStores = (io: DataIo, target: string, options: BackupOptio
     }
     const unsaved = stores.filter((store) => exitCodes.get(store) !== EXIT.ok)
     if (unsaved.length === 0) return EXIT.ok
+    if (unsaved.length < stores.length) recordChange(io)
     const exitCode = exitCodes.get(unsaved[0]!) ?? EXIT.notApplied
     throw new CommandFailure('INCOMPLETE', exitCode, `these stores were not saved: ${unsaved.join(', ')}`)
   })

@@ -17,7 +17,16 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { isStdout, rejectStream, replaceFile } from '../shared/files.ts'
 import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
-import { CommandFailure, EXIT, printable, reportError, writeJson, writeOrFail, usageError } from '../shared/output.ts'
+import {
+  asOutputFailure,
+  CommandFailure,
+  EXIT,
+  printable,
+  reportError,
+  writeJson,
+  writeOrFail,
+  usageError,
+} from '../shared/output.ts'
 import { withProgress, ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { shownFile, suggestedCommand } from '../shared/suggested-command.ts'
@@ -182,7 +191,7 @@ export const logDestination = (io: DataIo) => ({
 
 /** Reports an error and exits. It is used by the commands that work on files and have no client. */
 export async function reportFileError(io: DataIo, error: unknown, isJson: boolean): Promise<void> {
-  const failure = toCommandFailure(error)
+  const failure = toCommandFailure(asOutputFailure(io, error))
   if (!(failure instanceof CommandFailure)) throw failure
   await reportError(io, failure, isJson, failure.hint)
   io.exitWith(failure.exitCode)

@@ -33,6 +33,7 @@ import { CommandFailure, EXIT, printable, warn, writeJson } from '../shared/outp
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { HINTS } from '../stores/stores.ts'
 import { suggestedCommand } from '../shared/suggested-command.ts'
+import { recordChange } from '../shared/outcome.ts'
 
 /** `reached` is set only for scheduled backups, and `id` only for a store other than `main`. */
 type RestoreSummary = RestoreResult & Partial<ArchiveRestoreResult> & { readonly id?: string }
@@ -90,6 +91,7 @@ async function restoreAndReport(
   const path = await resolveSource(source, sourceStore(options))
   const into = (node: RestoreDestination): Promise<RestoreSummary> => restoreFrom(io, node, path, options)
   const summary = await (store === MAIN_STORE ? into(destination) : restoreStore(store, destination, into, known))
+  recordChange(io)
   await report(io, options, summary)
   return summary
 }

@@ -4,6 +4,7 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
+import { recorded } from '../shared/outcome.ts'
 
 /** Tables say "standby" where the API says "learner". */
 const displayName = <T extends string | null>(state: T): T | string => (state === 'learner' ? 'standby' : state)
@@ -35,7 +36,7 @@ export const cluster = (io: DataIo, options: CommonOptions): Promise<void> =>
 
 export const transferLeader = (io: DataIo, to: string | undefined, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    await client.transferLeadership(to, { signal })
+    await recorded(io, client.transferLeadership(to, { signal }))
     if (options.json === true) await writeJson(io, { transferred: true, ...(to === undefined ? {} : { to }) })
     else await write(io.stdout, `leadership was transferred${to === undefined ? '' : ` to ${printable(to)}`}\n`)
     return EXIT.ok

@@ -8,6 +8,7 @@ import { isMain, runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { sizeText } from './status.ts'
 import { suggestedCommand, withConnection } from '../shared/suggested-command.ts'
+import { recorded } from '../shared/outcome.ts'
 
 const HEAD = ['NAME', 'ROLE', 'ADDRESS', 'LAG', 'ALIVE', 'NOTE']
 
@@ -44,7 +45,7 @@ export const changeMembership = (
   runCommand(io, options, async ({ client, signal }) => {
     const names = splitNames(words)
     const { members } = await client.cluster({ signal })
-    const response = await client[`${action}Members`](names, { signal })
+    const response = await recorded(io, client[`${action}Members`](names, { signal }))
     if (options.json === true) {
       await writeJson(io, response)
       return EXIT.ok
@@ -61,7 +62,7 @@ export const changeMembership = (
 
 export const distrust = (io: DataIo, name: string, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    const response = await client.distrustMember(name, { signal })
+    const response = await recorded(io, client.distrustMember(name, { signal }))
     if (options.json === true) await writeJson(io, response)
     else await write(io.stdout, `${name} discards its state and receives a snapshot from the leader\n`)
     return EXIT.ok
@@ -70,7 +71,7 @@ export const distrust = (io: DataIo, name: string, options: CommonOptions): Prom
 export const cancel = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     const { change } = await client.cluster({ signal })
-    const response = await client.cancelMemberChange({ signal })
+    const response = await recorded(io, client.cancelMemberChange({ signal }))
     if (options.json === true) await writeJson(io, response)
     else {
       const done = change === undefined ? 'no change was in progress' : 'the change was canceled'

@@ -11,6 +11,7 @@ import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { storesOf, waitForStores } from '../stores/store-health.ts'
 import { withConnection } from '../shared/suggested-command.ts'
+import { recordChange } from '../shared/outcome.ts'
 
 const HEAD = ['NAME', 'ROLE', 'RELEASE', 'SUPPORTS', 'WHAT TO DO']
 
@@ -56,11 +57,13 @@ export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
     const without = splitNames(options.without ?? [])
     const clusterVersion = await client.finishUpgrade({ without, signal })
     const cluster = await client.cluster({ signal }).catch(async (error: unknown) => {
+      recordChange(io)
       // At the highest version, the members are needed only for a warning.
       if (clusterVersion < CLUSTER_VERSION_MAX || !(error instanceof ClientError) || signal.aborted) throw error
       await warn(io, options, `cannot check whether all members run the same release: ${error.message}`)
     })
     if (cluster && clusterVersion < CLUSTER_VERSION_MAX) checkFinished(cluster, clusterVersion, without)
+    recordChange(io)
     const pending = (stores: readonly StoreStatus[]) => stores.filter((store) => isBehind(store, clusterVersion))
     if (clusterVersion >= STORES_VERSION)
       await waitForStores(context, { pending, goal: `to follow main to version ${clusterVersion}`, json: options.json })

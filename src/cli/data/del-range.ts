@@ -9,6 +9,7 @@ import { flagOf, type DelCommandOptions } from '../shared/data-options.ts'
 import { EXIT, writeJson, usageError } from '../shared/output.ts'
 import { boundsOf, openClient, type CommandContext } from '../shared/run-command.ts'
 import { undoCommand } from '../shared/suggested-command.ts'
+import { recorded } from '../shared/outcome.ts'
 
 /** Far below the limit per command, because all other requests wait while a batch is applied. */
 const BATCH_KEYS = 1_000
@@ -22,8 +23,9 @@ export async function delRange(context: CommandContext, options: DelCommandOptio
   if (options.batches === true) return deleteInBatches(context, options)
   let result: DeleteRangeResult
   try {
-    result = await client.deleteRange(
-      withoutUndefined({ ...boundsOf(options), fence: options.fence, note: options.note, signal }),
+    result = await recorded(
+      io,
+      client.deleteRange(withoutUndefined({ ...boundsOf(options), fence: options.fence, note: options.note, signal })),
     )
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'RANGE_TOO_LARGE') throw error
@@ -68,7 +70,10 @@ async function deleteInBatches(context: CommandContext, options: DelCommandOptio
     const total = io.stderr.isTTY === true ? await client.count({ from: start, to: end, signal }) : undefined
     while (start !== undefined) {
       const next = await nextBatchStart(client, { from: start, to: end, signal })
-      const part = await client.deleteRange(withoutUndefined({ from: start, to: next ?? end, fence, note, signal }))
+      const part = await recorded(
+        io,
+        client.deleteRange(withoutUndefined({ from: start, to: next ?? end, fence, note, signal })),
+      )
       if (part.deleted > 0) firstRevision ??= part.revision
       deleted += part.deleted
       parts++

@@ -6,6 +6,7 @@ import { delRange } from './del-range.ts'
 import { entryJson, EXIT, printable, writeJson, writeValue, usageError } from '../shared/output.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'
 import { prefixHint } from '../shared/suggested-command.ts'
+import { recorded } from '../shared/outcome.ts'
 
 export const del = (io: DataIo, key: string | undefined, options: DelCommandOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
@@ -15,7 +16,10 @@ export const del = (io: DataIo, key: string | undefined, options: DelCommandOpti
     if (keys === undefined) throw usageError('specify either a KEY or a range (--prefix, --from or --to)')
     if (keys === 'range') return delRange(context, options)
     const name = argumentBytes(key!, options.key64, 'KEY')
-    const result = await client.delete(name, withoutUndefined({ signal, ifRevision, ifExists, prev, fence, note }))
+    const result = await recorded(
+      io,
+      client.delete(name, withoutUndefined({ signal, ifRevision, ifExists, prev, fence, note })),
+    )
     const { deleted, revision, previous } = result
     if (options.json === true) {
       const body = { deleted: deleted ? 1 : 0, revision }

@@ -5,13 +5,14 @@ import { CommandFailure, EXIT, exitCodeOfStop, displayBytes, writeJson } from '.
 import { runCommand } from '../shared/run-command.ts'
 import { STOP_SIGNALS } from '../shared/signals.ts'
 import { tableText } from '../shared/table.ts'
+import { recorded } from '../shared/outcome.ts'
 
 export const leaseGrant = (io: DataIo, ttlMs: number, options: LeaseGrantOptions): Promise<void> =>
   runCommand(
     io,
     options,
     async ({ client, signal }) => {
-      const lease = await client.lease({ ttlMs, signal })
+      const lease = await recorded(io, client.lease({ ttlMs, signal }))
       if (options.json === true) await writeJson(io, { id: lease.id, ttlMs })
       else await write(io.stdout, `${lease.id}\n`)
       if (options.keep !== true) return EXIT.ok
@@ -26,7 +27,7 @@ export const leaseGrant = (io: DataIo, ttlMs: number, options: LeaseGrantOptions
 
 export const leaseKeepAlive = (io: DataIo, id: string, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    const ttlMs = await client.keepLeaseAlive(id, { signal })
+    const ttlMs = await recorded(io, client.keepLeaseAlive(id, { signal }))
     if (options.json === true) await writeJson(io, { ttlMs })
     else await write(io.stdout, `renewed for ${ttlMs} ms\n`)
     return EXIT.ok
@@ -34,7 +35,7 @@ export const leaseKeepAlive = (io: DataIo, id: string, options: CommonOptions): 
 
 export const leaseRevoke = (io: DataIo, id: string, options: CommonOptions & NoteCommandOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    const deleted = await client.revokeLease(id, { signal, note: options.note })
+    const deleted = await recorded(io, client.revokeLease(id, { signal, note: options.note }))
     if (options.json === true) await writeJson(io, { deleted })
     else await write(io.stdout, `revoked; ${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted\n`)
     return EXIT.ok

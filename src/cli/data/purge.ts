@@ -14,6 +14,7 @@ import { argumentBytes, isMain, withMain, runCommand, type CommandContext } from
 import { WaitLine } from '../shared/wait-line.ts'
 import { suggestedCommand } from '../shared/suggested-command.ts'
 import { MAIN_STORE } from '../../api/stores.ts'
+import { recorded } from '../shared/outcome.ts'
 
 export interface PurgeCommandOptions extends CommonOptions {
   readonly key64?: true
@@ -105,8 +106,8 @@ const copyWarning = ({ store, machine, path }: PreviousCopy): string =>
  * Purges the key even if it has no retained version, because the files may still hold values from its compacted
  * history.
  */
-async function purgeKey({ client, signal }: CommandContext, key: Key): Promise<PurgeReport> {
-  const result = await client.purge(key, { signal })
+async function purgeKey({ client, io, signal }: CommandContext, key: Key): Promise<PurgeReport> {
+  const result = await recorded(io, client.purge(key, { signal }))
   const warnings = Buffer.from(key).toString('latin1').endsWith('/') ? [NOT_A_PREFIX] : []
   if (result.currentRevision !== null) return { ...result, versionFound: true, warnings }
   try {

@@ -7,6 +7,7 @@ import type { PutCommandOptions } from '../shared/data-options.ts'
 import { entryJson, EXIT, writeJson, writeValue } from '../shared/output.ts'
 import { readStdin } from './read-stdin.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'
+import { recorded } from '../shared/outcome.ts'
 
 export const put = (io: DataIo, key: string, value: string, options: PutCommandOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
@@ -26,10 +27,9 @@ export const put = (io: DataIo, key: string, value: string, options: PutCommandO
       fence: options.fence,
       note: options.note,
     }
-    const { revision, created, previous } = await client.put(
-      argumentBytes(key, options.key64, 'KEY'),
-      bytes,
-      withoutUndefined(putOptions),
+    const { revision, created, previous } = await recorded(
+      io,
+      client.put(argumentBytes(key, options.key64, 'KEY'), bytes, withoutUndefined(putOptions)),
     )
     if (options.json === true) {
       const prev = options.prev === true ? { prev: previous === undefined ? null : entryJson(previous) } : {}

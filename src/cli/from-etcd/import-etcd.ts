@@ -21,6 +21,7 @@ import { RevisionFloor } from './revision-floor.ts'
 import { EtcdSource, ResyncRequiredError, type EtcdPosition } from './source.ts'
 import type { KeyMapping } from './desired-key.ts'
 import { withConnection } from '../shared/suggested-command.ts'
+import { recordChange } from '../shared/outcome.ts'
 
 export type EtcdImportOptions = ImportOptions & EtcdOptions
 
@@ -65,6 +66,7 @@ export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<
       try {
         return await new EtcdImport({ io, options, mapping, destination, floor, source, connect, signal }).run()
       } catch (error) {
+        if (!rules.isDryRun && (destination.written + destination.deleted > 0 || signal.aborted)) recordChange(io)
         throw importFailure(translateEtcdError(error), destination.written, signal)
       } finally {
         source.close()

@@ -10,6 +10,7 @@ import { differenceText, paintFor } from './format-diff.ts'
 import { momentJson } from './diff.ts'
 import { resolvedText, type PointInTimeArgument } from './point-in-time.ts'
 import { historyTarget, type HistoryTargetOptions, type HistoryCommandTarget } from './history-target.ts'
+import { recorded } from '../shared/outcome.ts'
 
 export interface RevertCommandOptions extends HistoryTargetOptions {
   readonly to: PointInTimeArgument
@@ -65,7 +66,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
   const progress = new ProgressLine(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
   let result: RevertResult
   try {
-    result = await client.revert(keys, { ...request, onProgress: (done) => progress.update(done) })
+    result = await recorded(io, client.revert(keys, { ...request, onProgress: (done) => progress.update(done) }))
   } finally {
     await progress.end()
   }

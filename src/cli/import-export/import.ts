@@ -13,10 +13,19 @@ import { ImportSource } from './import-source.ts'
 import { effectsOf, ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
 import { nestedWarnings } from './nested-warnings.ts'
 import type { PruneResult } from './prune-result.ts'
-import { CommandFailure, EXIT, exitCodeOfSignal, warn, writeJson, usageError } from '../shared/output.ts'
+import {
+  CommandFailure,
+  EXIT,
+  exitCodeOfSignal,
+  ignoreOutputError,
+  warn,
+  writeJson,
+  usageError,
+} from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { argumentBytes, openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
+import { recordChange } from '../shared/outcome.ts'
 
 export interface ImportOptions extends KeyOptions, NoteCommandOptions, InputFormat {
   readonly ifAbsent?: true
@@ -80,9 +89,11 @@ async function run(
     return await reportPruned(io, pruner.result, diff, options)
   } catch (error) {
     await writer.settled()
-    if (pruner === undefined) throw importFailure(error, writer.written, signal)
-    await reportPartial(io, pruner.result, state, options)
-    throw importFailure(error, pruner.result.written.size + pruner.result.deleted.length, signal)
+    const changes = pruner === undefined ? writer.written : pruner.result.written.size + pruner.result.deleted.length
+    // A write may have been in flight when the import was interrupted.
+    if (!rules.isDryRun && (changes > 0 || signal.aborted)) recordChange(io)
+    if (pruner !== undefined) await reportPartial(io, pruner.result, state, options)
+    throw importFailure(error, changes, signal)
   } finally {
     await client.close()
   }
@@ -212,7 +223,8 @@ async function reportPruned(
 async function reportPartial(io: DataIo, result: PruneResult, state: string, options: ImportOptions): Promise<void> {
   const revert = result.revertCommand(options)
   if (revert === undefined) return
-  if (options.json !== true) await write(io.stdout, `${result.lines().join('\n')}\n`)
+  // The command fails anyway, and the undo matters more than this list.
+  if (options.json !== true) await write(io.stdout, `${result.lines().join('\n')}\n`).catch(ignoreOutputError)
   await warn(io, options, `${state}. ${UNDO} ${revert}`)
 }
 

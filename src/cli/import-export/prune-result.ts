@@ -1,9 +1,9 @@
 // What `import --prune` has done, or would do in a dry run, and how it is shown.
 import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
-import { shellQuote } from '../../platform/shell.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { displayBytes, keyJson } from '../shared/output.ts'
 import type { ImportSideEffects } from './import-writer.ts'
+import { undoCommand } from '../shared/suggested-command.ts'
 
 const KEPT_BECAUSE = {
   lease: 'it has a lease or a TTL',
@@ -33,13 +33,7 @@ export class PruneResult {
   /** The command that undoes this run. Undefined if nothing is known to have changed. */
   revertCommand(options: CommonOptions & { readonly dryRun?: true }): string | undefined {
     if (options.dryRun === true || this.written.size + this.deleted.length === 0) return undefined
-    const bytes = keyToBytes(this.#prefix)
-    const isText = displayBytes(bytes) === bytes.toString()
-    const prefix = isText ? [bytes.toString()] : [bytes.toString('base64url'), '--key64']
-    // Even `main` is named, because it may have overridden QUORATE_STORE.
-    const store = options.store === undefined ? [] : ['--store', options.store]
-    const flags = ['--to', `r${this.revision}`, ...store, '--endpoints', options.endpoints.join(',')]
-    return ['quorate', 'revert', '--prefix', ...prefix, ...flags].map(shellQuote).join(' ')
+    return undoCommand(options, keyToBytes(this.#prefix), this.revision)
   }
 
   /** One line for each key that was written, deleted or kept. */

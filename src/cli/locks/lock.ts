@@ -19,6 +19,7 @@ import {
 } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { STOP_SIGNALS, type StopSignal } from '../shared/signals.ts'
+import { recordChange } from '../shared/outcome.ts'
 
 /**
  * Timeout for releasing the lock after a signal. Together with the command's grace period, it is less than the ten
@@ -138,6 +139,7 @@ async function hold(context: CommandContext, held: HeldLock): Promise<number> {
       words.length === 0
         ? await holdUntilSignal(context, held)
         : await runLockedCommand({ io, words, env, lost, ttlMs: options.ttl })
+    recordChange(io)
     if (lost.aborted)
       throw new CommandFailure(
         'LEASE_NOT_FOUND',
@@ -162,6 +164,7 @@ async function holdUntilSignal(
   { io, signal }: CommandContext,
   { what, options, token, lost }: HeldLock,
 ): Promise<number> {
+  recordChange(io)
   if (options.json === true) await writeJson(io, { token })
   else await write(io.stdout, `${what === 'lock' ? 'held' : 'leading'} with token ${token}, until Ctrl-C\n`)
   await anyAborted(signal, lost)

@@ -14,6 +14,7 @@ import { openClient, runCommand } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
 import { findInputs, sharedPath } from './inputs.ts'
 import { localOptionsOf, type MapReduceOptions } from './local-options.ts'
+import { recorded } from '../shared/outcome.ts'
 
 /** How often the progress is refreshed when nothing changes. */
 const POLL_MS = 500
@@ -43,15 +44,18 @@ export const mapReduce = (
         const member = await joinPool(pool, { slots, local }, stop.signal)
         let record: JobRecord
         try {
-          const job = await submitJob(pool, {
-            module: modulePath,
-            files,
-            out,
-            reducers,
-            attempts,
-            splitBytes,
-            encoding,
-          })
+          const job = await recorded(
+            io,
+            submitJob(pool, {
+              module: modulePath,
+              files,
+              out,
+              reducers,
+              attempts,
+              splitBytes,
+              encoding,
+            }),
+          )
           record = await follow(io, pool, { member, job, signal })
         } finally {
           stop.abort()

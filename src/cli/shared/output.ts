@@ -5,6 +5,7 @@ import { asBuffer } from '../../lib/bytes.ts'
 import type { ClientError, ClientErrorCode, Entry } from '../../client/index.ts'
 import { tlsAdvice } from '../../client/connection/tls-advice.ts'
 import { OutputError, write, type DataIo, type JsonMessage, type OutputStream } from './data-io.ts'
+import { mayHaveChanged } from './outcome.ts'
 import type { StopSignal } from './signals.ts'
 
 export const EXIT = {
@@ -102,21 +103,25 @@ function hintOfPrecondition(currentRevision: unknown): string | undefined {
   return currentRevision === 0 ? 'the key does not exist' : `the key is at revision ${currentRevision}`
 }
 
-/** Prints the error and a hint, or a single object with --json. */
+/** Converts an error of stdout or stderr, and returns any other error unchanged. */
+export function asOutputFailure(io: DataIo, error: unknown): unknown {
+  if (!(error instanceof OutputError)) return error
+  if (!mayHaveChanged(io)) return new CommandFailure('OUTPUT', EXIT.notApplied, error.message)
+  const hint = 'the command may already have taken effect; check the current state before you retry it'
+  return new CommandFailure('OUTPUT', EXIT.outcomeUnknown, error.message, hint)
+}
+
+/** Prints the error and a hint, or a single object with --json. If stderr fails, only the exit code reports it. */
 export async function reportError(
   io: DataIo,
   error: ClientError | CommandFailure,
   isJson: boolean,
   hint: string | undefined,
 ): Promise<void> {
-  if (isJson) {
-    await writeMessage(io.stderr, { error: errorJson(error) })
-    return
-  }
-  await write(
-    io.stderr,
-    `error: ${printable(error.message)}\n${hint === undefined ? '' : `hint: ${printable(hint)}\n`}`,
-  )
+  const writing = isJson
+    ? writeMessage(io.stderr, { error: { ...errorJson(error), ...(mayHaveChanged(io) && { outcome: 'unknown' }) } })
+    : write(io.stderr, `error: ${printable(error.message)}\n${hint === undefined ? '' : `hint: ${printable(hint)}\n`}`)
+  await writing.catch(ignoreOutputError)
 }
 
 export const warn = (io: Pick<DataIo, 'stderr'>, { json }: { readonly json?: true }, text: string): Promise<boolean> =>
@@ -125,7 +130,7 @@ export const warn = (io: Pick<DataIo, 'stderr'>, { json }: { readonly json?: tru
 /** Warns about a likely mistake. The command has the same result even if the warning cannot be written. */
 export const warnOfMistake: typeof warn = (io, options, text) => warn(io, options, text).catch(ignoreOutputError)
 
-function ignoreOutputError(error: unknown): false {
+export function ignoreOutputError(error: unknown): false {
   if (error instanceof OutputError) return false
   throw error
 }

@@ -10,10 +10,19 @@ import { UndiciTransport } from '../../client/connection/undici-transport.ts'
 import { expecting } from '../../client/open-core.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
 import { invalidToken, unauthenticated } from '../../node/errors.ts'
-import { OutputError, type DataIo } from './data-io.ts'
+import type { DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
 import { FailFastTransport } from './fail-fast-transport.ts'
-import { CommandFailure, EXIT, exitCodeOf, hintOf, reportError, warn, usageError, type Hints } from './output.ts'
+import {
+  asOutputFailure,
+  CommandFailure,
+  exitCodeOf,
+  hintOf,
+  reportError,
+  warn,
+  usageError,
+  type Hints,
+} from './output.ts'
 import { SAME_SIGNAL_MS, type StopSignal } from './signals.ts'
 import { withConnection, type ConnectionFlags } from './suggested-command.ts'
 
@@ -101,7 +110,7 @@ export async function runCommand(
       onProblem,
     })
   } catch (error) {
-    const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error
+    const failure = asOutputFailure(io, error)
     if (!(failure instanceof ClientError) && !(failure instanceof CommandFailure)) throw failure
     if (options.json !== true) failure.message = withTokenAdvice(failure.message, options)
     failure.message = withConnection(options, failure.message)

@@ -14,6 +14,7 @@ import { tableText } from '../shared/table.ts'
 import { planBalance, type StoreMove } from './balance.ts'
 import { isPlaced, listOfMain, pollStores, waitForStores } from './store-health.ts'
 import { withConnection } from '../shared/suggested-command.ts'
+import { recorded } from '../shared/outcome.ts'
 
 const CONTINUES = 'a change that the cluster has accepted continues; quorate store list shows its state'
 export const HINTS: Hints = {
@@ -90,7 +91,7 @@ export const move = (io: DataIo, step: StoreMove, options: CommonOptions): Promi
 
 async function moveAndWait(context: CommandContext, step: StoreMove, { json }: CommonOptions): Promise<StoreStatus> {
   const { store, from, to } = step
-  await context.client.stores.move(store, from, to, { signal: context.signal })
+  await recorded(context.io, context.client.stores.move(store, from, to, { signal: context.signal }))
   const pending = (all: readonly StoreStatus[]): StoreStatus[] => {
     const status = awaited(all, store)[0]!
     if (status.machines.includes(to) && !status.machines.includes(from)) return isPlaced(status) ? [] : [status]
@@ -122,7 +123,7 @@ export const balance = (io: DataIo, options: CommonOptions & { readonly apply?: 
 
 export const adopt = (io: DataIo, name: string, options: CommonOptions): Promise<void> =>
   run(io, options, async ({ client, signal }) => {
-    const adopted = await client.stores.adopt(name, { signal })
+    const adopted = await recorded(io, client.stores.adopt(name, { signal }))
     const lines = locationsOf(adopted).map(
       (store) => `${printable(store.name)} is registered: port ${portOf(store, options)}\n`,
     )
@@ -140,7 +141,7 @@ export const drop = (io: DataIo, name: string, options: CommonOptions & { readon
       if (!(await confirm(io, signal, `permanently delete ${name} and all its data?`)))
         throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was dropped')
     }
-    const dropped = await client.stores.drop(name, { signal })
+    const dropped = await recorded(io, client.stores.drop(name, { signal }))
     await (options.json === true ? writeJson(io, { dropped }) : write(io.stdout, `dropped ${dropped.join(', ')}\n`))
     await waitWithProgress(context, options.json, async (progress) => {
       const response = await pollStores(context)
