@@ -43,6 +43,13 @@ export function parseDurationMs(text: string, defaultUnitMs?: number): number | 
   return Number.isSafeInteger(rounded) ? rounded : undefined
 }
 
+/** In systemd and elsewhere, `6M` means months. Returns a warning that follows the name of a setting or a flag. */
+export function monthsWarning(text: string): string | undefined {
+  const [, amount] = /^(\d+(?:\.\d+)?)\s*M$/.exec(text) ?? []
+  if (amount === undefined || Number(amount) === 0) return undefined
+  return `is ${text}, which means minutes, not months; write ${amount}m or ${Math.round(Number(amount) * 30)}d`
+}
+
 function sumOfTerms(input: string): number | undefined {
   const text = input.trim().toLowerCase()
   let sumMs = 0

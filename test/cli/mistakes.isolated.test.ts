@@ -51,6 +51,58 @@ it('txn warns about a repeated field, but not about text that resembles one', as
   expect(await put(String.raw`"value":"\"key\":}\\"`)).toMatchObject(ends(0, /^$/))
 })
 
+describe('a revert', () => {
+  let flags
+  beforeAll(async () => {
+    for (const key of ['app/port', 'app/counters/a', 'app/both', 'app/both/a', 'app/was', 'app/was/a', 'gone/a'])
+      await quorate(`put ${key} 1`)
+    const { revision } = JSON.parse((await quorate('del app/was --json')).stdout)
+    for (const line of ['del gone/a', 'put app/counters/a 2']) await quorate(line)
+    flags = `--to r${revision - 1} --dry-run --json`
+  })
+
+  it.each([
+    ['app', 'app/'],
+    ['app/*', 'app/'],
+    ['gone', 'gone/'],
+    ['app/ --except app/port app/counters', 'app/counters/'],
+  ])('of %s suggests the prefix %s', async (words, prefix) => {
+    const { exitCode, stderr } = await quorate(`revert ${words} ${flags}`)
+    expect([exitCode, JSON.parse(stderr).warning]).toEqual([0, expect.stringMatching(`the prefix ${prefix}$`)])
+  })
+
+  it.each(['app/both', 'app/was', 'never', 'app/ --except app/counters/ app/both app/was app/never'])(
+    'of %s does not warn',
+    async (words) => expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(0, /^$/)),
+  )
+})
+
+it.each(['backup-keep', 'history-age'])('--%s 6M warns that it means minutes', (name) => {
+  expect(configWith({ [name]: '6M' }).warnings).toEqual([
+    `--${name} is 6M, which means minutes, not months; write 6m or 180d`,
+  ])
+  for (const value of ['6m', '6MIN', '1H30M'])
+    expect(configWith({ [name]: value, 'store-wait': '1M' }).warnings).toEqual([])
+})
+
+it('the confirmation of a role names each grant that covers every key', async () => {
+  expect(await quorate('auth role web --read a/ --write=')).toEqual({
+    stdout: 'web set; --write covers every key\n',
+    stderr: '',
+    exitCode: 0,
+  })
+})
+
+const held = async () => (await (await fetch(`http://${process.env.QUORATE_ENDPOINTS}/v1/locks`)).json()).locks
+
+it('lock list says that it takes a lock, which can be found and released as the manual says', async () => {
+  const holding = quorate('lock list --ttl 3s')
+  await expect.poll(held).toHaveLength(1)
+  await quorate(`lease revoke ${(await held())[0].holder.lease}`)
+  expect(await holding).toMatchObject(ends(1, /^warning: list is not a subcommand.*was lost/s))
+  expect(await quorate('lock list -- true')).toMatchObject(ends(0, /^$/))
+})
+
 describe('backup', () => {
   it.each(['gs://b/p/', 'S3://b/', 's3:/b/', 'file:///b/', 'az://b --all-stores'])('rejects %s', async (target) => {
     expect(await quorate(`backup ${target}`)).toMatchObject(ends(2, /only supported URL/))

@@ -171,14 +171,23 @@ export async function setRole(io: DataIo, name: string, options: RoleOptions): P
   )
   if (grants.some(({ prefix }) => prefix?.endsWith('*')))
     await warn(io, options, 'a * in a prefix is an ordinary character; omit the * that quorate auth list shows')
+  const scope = scopeText(grants)
   const role: Role | null = remove === true ? null : { grants, cluster }
   await change(
     io,
     { roles: { [name]: role } },
-    remove === true ? `${name} removed` : `${name} set`,
+    remove === true ? `${name} removed` : `${name} set${scope}`,
     options,
     (before) => removedFromRole(before, name, role, options),
   )
+}
+
+/** An empty prefix is valid, but may come from a shell variable that was not set. */
+function scopeText(grants: readonly Grant[]): string {
+  const unbounded = new Set(grants.flatMap(({ prefix, allow }) => (prefix === '' ? allow : [])))
+  return [...unbounded]
+    .map((each) => `; --${each} covers every ${each === 'lock' ? 'lock and election' : 'key'}`)
+    .join('')
 }
 
 /** A trailing `=` selects exactly one key or lock instead of a prefix. */

@@ -3,11 +3,21 @@
 import { ClientError, type RevertResult } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { confirm } from '../data/read-stdin.ts'
-import { CommandFailure, EXIT, keyJson, printable, displayBytes, writeJson, usageError } from '../shared/output.ts'
+import {
+  CommandFailure,
+  EXIT,
+  keyJson,
+  printable,
+  displayBytes,
+  warnOfMistake,
+  writeJson,
+  usageError,
+} from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './format-diff.ts'
 import { momentJson } from './diff.ts'
+import { missingSlashWarnings } from './missing-slash.ts'
 import { resolvedText, type PointInTimeArgument } from './point-in-time.ts'
 import { historyTarget, type HistoryTargetOptions, type HistoryCommandTarget } from './history-target.ts'
 import { recorded } from '../shared/outcome.ts'
@@ -38,6 +48,8 @@ async function run(context: CommandContext, name: string | undefined, options: R
   const keys = historyTarget(name, options)
   const outside = except?.filter((entry) => !canMatch(entry, keys)) ?? []
   const { preview, warning } = await plan(context, keys, options)
+  const inside = except?.filter((entry) => canMatch(entry, keys)) ?? []
+  for (const text of await missingSlashWarnings(context, keys, inside, preview)) await warnOfMistake(io, options, text)
   const batches = warning === undefined ? undefined : true
   if (json !== true) {
     const warnings = outside.map(outsideText).join('')

@@ -15,6 +15,7 @@ import {
   printable,
   displayBytes,
   warn,
+  warnOfMistake,
   writeJson,
 } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
@@ -46,6 +47,7 @@ export const lock = (io: DataIo, name: string, words: readonly string[], options
     options,
     async (context) => {
       checkRunnable(words)
+      await warnIfLikeSubcommand(io, 'lock', name, words, options)
       const { ttl: ttlMs, wait: waitMs, owner } = options
       const { signal, onProblem } = context
       const held = await awaitAcquisition(
@@ -75,6 +77,7 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
     options,
     async (context) => {
       checkRunnable(words)
+      await warnIfLikeSubcommand(io, 'election', name, words, options)
       const { ttl: ttlMs, wait: waitMs, owner, value = '' } = options
       const { signal, onProblem } = context
       const campaign = context.client.election(name).campaign(value, { ttlMs, waitMs, owner, signal, onProblem })
@@ -93,6 +96,20 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
     },
     { stopSignals: STOP_SIGNALS, sessions: true, isBounded: options.wait !== undefined },
   )
+}
+
+/** Without a command to run, `quorate lock list` would hold the lock `list` until Ctrl-C. */
+async function warnIfLikeSubcommand(
+  io: DataIo,
+  what: HeldLock['what'],
+  name: string,
+  words: readonly string[],
+  options: LockCommandOptions,
+): Promise<void> {
+  if (words.length > 0 || !['list', 'ls', 'show', 'status', 'info', 'help'].includes(name)) return
+  const stderr = options.wait === undefined ? (io.liveStderr ?? io.stderr) : io.stderr
+  const text = `${name} is not a subcommand, so this takes the ${what} named ${name}; GET /v1/locks lists those that are held`
+  await warnOfMistake({ stderr }, options, text)
 }
 
 /** Reports an interrupted wait as not applied, because the waiter's entry is removed or expires. */
