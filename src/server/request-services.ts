@@ -10,6 +10,7 @@ import { ETCD_VERSION } from './etcd/version.ts'
 import type { HttpServices, MetricsSource } from './http/context.ts'
 import { RequestMeter, type RequestObserver } from './http/responses/request-meter.ts'
 import type { StoreService } from './http/store-service.ts'
+import { collectDiagnostics } from './member-diagnostics.ts'
 import type { ProcessMemory } from './memory-limit.ts'
 import type { MetricsExporter } from './observability/metrics.ts'
 import type { Certificates } from './tls/certificates.ts'
@@ -38,6 +39,7 @@ export function requestServices(
     budget,
     meter: new RequestMeter(reports),
     backupStatus: () => scheduler?.status,
+    memberDiagnostics: () => collectDiagnostics(node),
     metrics: metricsOf(config, node, budget, dependencies),
     stores,
     versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },

@@ -1,6 +1,7 @@
 // The composition root: starts a node from its configuration. This is the only module that knows every adapter.
 import { systemClock } from '../system-clock.ts'
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
+import type { MemberDiagnostics } from '../api/json/diagnostics.ts'
 import type { BackupStatus } from '../api/json/status.ts'
 import type { StoreList } from '../api/json/stores.ts'
 import { randomBytes } from 'node:crypto'
@@ -58,6 +59,7 @@ import { hasEntry, openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from '../transport/no-peers.ts'
 import { TcpTransport } from '../transport/tcp-transport.ts'
+import { describeSettings, serveDiagnostics } from './member-diagnostics.ts'
 import { unguardedMemory, type ProcessMemory } from './memory-limit.ts'
 import { responseBytesMax, tableMemory } from './table-memory.ts'
 import { VERSION } from '../version.ts'
@@ -187,6 +189,10 @@ async function start(
     ...nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }, initialVersion),
     ...memoryOptions(memory),
   }
+  const describe = (): MemberDiagnostics => ({
+    name: config.name,
+    settings: describeSettings(config, certificates, scheduler?.keyId),
+  })
   const node = await QuorateNode.open(options, {
     clock,
     wallMs: Date.now,
@@ -194,7 +200,7 @@ async function start(
     transport,
     logger,
     entryObserver: reports,
-    onMachineRequest,
+    onMachineRequest: serveDiagnostics(describe, onMachineRequest),
     findPreviousCopies: () => findPreviousCopies(config, store?.name, logger),
     ...files,
   })

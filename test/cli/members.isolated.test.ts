@@ -7,6 +7,9 @@ let cluster: ScriptedCluster
 
 beforeAll(async () => {
   cluster = await ScriptedCluster.start(['n1'])
+  // Like an older release, the node has no diagnostics. Requests for them do not advance the script.
+  cluster.nodes[0]!.step = (request, ...rest) =>
+    (request.url === '/v1/diagnostics' ? problem('NOT_FOUND') : cluster.next())(request, ...rest)
 })
 afterAll(() => cluster[Symbol.asyncDispose]())
 
@@ -33,7 +36,7 @@ const quorate = (args: readonly string[], options?: RunOptions): Promise<Run> =>
 /** All requests except those for the cluster status. */
 const orders = (): readonly string[] =>
   cluster.requests
-    .filter(({ url }) => url !== '/v1/cluster')
+    .filter(({ url }) => url !== '/v1/cluster' && url !== '/v1/diagnostics')
     .map(({ method, url, body }) => `${method} ${url.replace(/[?&]timeout=\d+ms/, '')} ${body.toString()}`)
 
 beforeEach(() => cluster.script(viewOf(three)))

@@ -1,5 +1,5 @@
 // The response body of /v1/diagnostics.
-import { count, list, object, optional, text, type Infer } from './shape.ts'
+import { count, list, object, optional, record, text, type Infer } from './shape.ts'
 
 export interface ResourceUsage extends Infer<typeof usage> {}
 const usage = object({
@@ -17,6 +17,16 @@ const expiringToken = object({
   expiresInMs: count,
 })
 
+export interface MemberDiagnostics extends Infer<typeof memberDiagnostics> {}
+export const memberDiagnostics = object({
+  name: text,
+  /**
+   * Describes the effect of each setting for security and backups, by its flag name. Settings without an effect are
+   * absent. Backup keys are numbered within one response.
+   */
+  settings: record(text),
+})
+
 export interface Diagnostics extends Infer<typeof DiagnosticsAnswer> {}
 export const DiagnosticsAnswer = object({
   /** The leases of the whole store. */
@@ -27,4 +37,6 @@ export const DiagnosticsAnswer = object({
   connections: optional(usage),
   /** The accounts whose last token expires soon, most urgent first. */
   expiringTokens: list<ExpiringToken>(expiringToken),
+  /** Omits members that do not respond, or that run a release before 0.11.0. */
+  members: optional(list<MemberDiagnostics>(memberDiagnostics)),
 })

@@ -2,6 +2,7 @@
 // between them.
 import { createHash } from 'node:crypto'
 import { ArchiveError, isBackupDamage } from '../format/errors.ts'
+import { keyIdOf } from '../format/cipher.ts'
 import { compressed, decompressed } from '../format/compression.ts'
 import {
   isWrittenWith,
@@ -71,6 +72,10 @@ export class Archive {
     this.backend = backend
     this.#keys = keyList(keys)
     this.#key = this.#keys[0]
+  }
+
+  get keyId(): string | undefined {
+    return this.#key && keyIdOf(this.#key)
   }
 
   /** Makes all further writes and removals fail. A base backup in progress still removes its own chunks. */

@@ -182,6 +182,11 @@ export class BackupScheduler {
     }
   }
 
+  /** Identifies the key of new backups. Undefined if they are not encrypted. */
+  get keyId(): string | undefined {
+    return this.#archive.keyId
+  }
+
   get #needsBase(): boolean {
     return this.#isBroken || !this.#history.isConfirmed
   }

@@ -4,6 +4,7 @@ import { isLoopback, parseAddress, type Address } from '../../server/config/addr
 import { shellQuote } from '../../platform/shell.ts'
 import { usageError } from '../shared/output.ts'
 import { parseUrl } from '../../lib/url.ts'
+import { isHttps, type MemberTls } from './member-tls.ts'
 
 /** Placeholder for the address of the new machine if --host is not given. */
 export const UNKNOWN_HOST = 'HOST'
@@ -20,11 +21,13 @@ export interface JoinCommand {
   readonly words: readonly string[]
   /** True if all members use loopback addresses. */
   readonly isLocal: boolean
+  /** True if the TLS flags could not be taken from the members. */
+  readonly assumesTls: boolean
 }
 
 export const commandText = (words: readonly string[]): string => words.map(shellQuote).join(' ')
 
-export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMember): JoinCommand {
+export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMember, tls: MemberTls): JoinCommand {
   const others = cluster.members.filter(({ id }) => id !== lost?.id)
   const isLocal = others.every((member) => isLoopback(peerOf(member).host))
   if (isLocal && host !== undefined && !isLoopback(host))
@@ -45,16 +48,23 @@ export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMem
     listen.peer,
     '--join',
     others.map(({ peer }) => peer).join(','),
-    ...tlsFlags(others, listen.http, isLocal ? './data/tls' : '/etc/quorate/tls'),
+    ...(tls.hasCertificate ? tlsFlags(tls, isLocal ? './data/tls' : '/etc/quorate/tls') : []),
+    ...(others.some(({ url }) => isHttps(url)) ? ['--advertise', `https://${listen.http}`] : []),
   ]
-  return { isLocal, words: isLocal ? words : [...words, '--peer-secret-file', '/etc/quorate/peer-secret'] }
+  return {
+    isLocal,
+    assumesTls: tls.hasCertificate && tls.isAssumed,
+    words: isLocal ? words : [...words, '--peer-secret-file', '/etc/quorate/peer-secret'],
+  }
 }
 
-/** If the existing members serve HTTPS, the new member needs a certificate too. */
-const tlsFlags = (others: readonly MemberStatus[], listen: string, directory: string): readonly string[] =>
-  others.some(({ url }) => url?.startsWith('https:') === true)
-    ? ['--tls-cert', `${directory}/cert.pem`, '--tls-key', `${directory}/key.pem`, '--advertise', `https://${listen}`]
-    : []
+const tlsFlags = (tls: MemberTls, directory: string): readonly string[] =>
+  [
+    ['--tls-cert', `${directory}/cert.pem`, '--tls-key', `${directory}/key.pem`],
+    tls.isRequired ? ['--tls', 'require'] : [],
+    tls.hasClientCa ? ['--tls-client-ca', `${directory}/client-ca.pem`] : [],
+    tls.logsInByCertificate ? ['--tls-client-account', 'common-name'] : [],
+  ].flat()
 
 interface Addresses {
   readonly http: string

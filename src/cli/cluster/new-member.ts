@@ -5,6 +5,7 @@ import type { ClusterStatus, MemberStatus, StoreStatus } from '../../client/inde
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { commandText, joinCommand, UNKNOWN_HOST, type JoinCommand, type NewMember } from './join-command.ts'
+import { memberTls } from './member-tls.ts'
 import { toleranceText } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
@@ -35,7 +36,10 @@ export const add = (io: DataIo, name: string, options: NewMemberOptions): Promis
     if (isMember && options.wait !== true)
       throw notApplied('CONFLICT', `${name} is already a member. If it is lost, run: quorate member replace ${name}`)
     const { host } = options
-    if (!isMember) await print(context, joinCommand(cluster, { name, host, lost: undefined }), { name, host }, options)
+    if (!isMember) {
+      const command = joinCommand(cluster, { name, host, lost: undefined }, await memberTls(context, options, cluster))
+      await print(context, command, { name, host }, options)
+    }
     return options.wait === true ? waitFor(context, { name, lostId: undefined }, options) : EXIT.ok
   })
 
@@ -44,13 +48,15 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
   runCommand(io, options, async (context) => {
     const { client, signal } = context
     const { host, by: name = lostName } = options
-    joinCommand(await client.cluster({ signal }), { name, host, lost: undefined }) // Validate --host first.
+    const before = await client.cluster({ signal })
+    const tls = await memberTls(context, options, before)
+    joinCommand(before, { name, host, lost: undefined }, tls) // Validate --host first.
     await client.replaceMember(lostName, { by: name, signal })
     // Fetch the status again: the leader has just probed the members, and the earlier status may predate the failure.
     const cluster = await client.cluster({ signal })
     // A reachable member with this name is the replacement, not the lost member.
     const lost = cluster.members.find((member) => member.name === lostName && member.reachable !== true)
-    const command = joinCommand(cluster, { name, host, lost })
+    const command = joinCommand(cluster, { name, host, lost }, tls)
     const isRunning = cluster.members.some((member) => member.name === name && member.reachable === true)
     if (!isRunning) await print(context, command, { name, host }, options)
     else if (options.json === true) await writeJson(io, { name, command: null })
@@ -86,7 +92,7 @@ const notApplied = (code: string, message: string): CommandFailure => new Comman
 /** Writes the command to stdout and the instructions to stderr. */
 async function print(
   { io }: CommandContext,
-  { words, isLocal }: JoinCommand,
+  { words, isLocal, assumesTls }: JoinCommand,
   { name, host }: Pick<NewMember, 'name' | 'host'>,
   { json }: CommonOptions,
 ): Promise<void> {
@@ -94,6 +100,8 @@ async function print(
     await writeJson(io, { name, command: words })
     return
   }
+  if (assumesTls)
+    await write(io.stderr, 'note: not all members reported their TLS settings, so compare them with the flags below\n')
   const instruction = isLocal
     ? `Start ${name} with an empty data directory, adding any other options that the members have:`
     : `Start ${name} on its machine, with an empty data directory and the peer secret and options of the other members` +

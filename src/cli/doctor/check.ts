@@ -1,6 +1,6 @@
 // The input and output types of the `doctor` checks. Each file in checks/ detects one kind of problem, and findings.ts
 // lists them. Checks are pure functions; doctor.ts queries the nodes.
-import type { Diagnostics } from '../../api/json/diagnostics.ts'
+import type { Diagnostics, MemberDiagnostics } from '../../api/json/diagnostics.ts'
 import type { ClusterStatus, NodeStatus, StoreStatus } from '../../client/index.ts'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../lib/duration.ts'
 import type { Validity } from '../../tls/validity.ts'
@@ -75,6 +75,10 @@ export interface OwnCertificate extends Validity {
 export type DoctorCheck = (view: DiagnosisInput) => readonly Finding[]
 
 export const nameOf = ({ status, endpoint }: NodeReport): string => status?.name ?? endpoint
+
+/** Returns the most complete list of one node. Lists cannot be merged, because each numbers the backup keys itself. */
+export const memberDiagnosticsOf = (nodes: readonly NodeReport[]): readonly MemberDiagnostics[] =>
+  nodes.map(({ diagnostics }) => diagnostics?.members ?? []).sort((a, b) => b.length - a.length)[0] ?? []
 
 /** Compares two URLs, treating `localhost` as `127.0.0.1`. */
 export const isSameEndpoint = (one: string | null, other: string): boolean =>

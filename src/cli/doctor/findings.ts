@@ -27,6 +27,7 @@ import { readiness } from './checks/readiness.ts'
 import { reachability } from './checks/reachability.ts'
 import { divergence } from './checks/divergence.ts'
 import { retention } from './checks/retention.ts'
+import { settings } from './checks/settings.ts'
 import { slowness } from './checks/slowness.ts'
 import { stores } from './checks/stores.ts'
 import { tokens } from './checks/tokens.ts'
@@ -41,6 +42,7 @@ const CHECKS: readonly DoctorCheck[] = [
   voterChange,
   members,
   versions,
+  settings,
   divergence,
   slowness,
   readiness,

@@ -6,12 +6,19 @@ import { expecting, openCore } from '../../client/open-core.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { identityOf, type CommandContext } from '../shared/run-command.ts'
 
+/** Without `url`, any of the endpoints may respond. */
 export async function readDiagnostics(
-  { expected, signal }: CommandContext,
+  { endpoints, expected, signal }: CommandContext,
   { timeout: timeoutMs, ca, cert, key, tokenFile }: CommonOptions,
-  url: string,
+  url?: string,
 ): Promise<Diagnostics> {
-  const options = { endpoints: [url], timeoutMs, tls: { ca, cert, key }, sessions: false, followAdvertised: false }
+  const options = {
+    endpoints: url === undefined ? endpoints : [url],
+    timeoutMs,
+    tls: { ca, cert, key },
+    sessions: false,
+    followAdvertised: false,
+  }
   const core = openCore({ ...options, ...identityOf(tokenFile) }, expecting({}, expected), {})
   const request = readRequest('diagnostics', '/v1/diagnostics', parserOf(DiagnosticsAnswer), { takesTimeout: false })
   try {

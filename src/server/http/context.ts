@@ -1,6 +1,7 @@
 // What a handler receives: the call, and the context shared by all handlers of a server.
 import type { Timers } from '../../lib/timers.ts'
 import type { LeaseId } from '../../api/commands.ts'
+import type { MemberDiagnostics } from '../../api/json/diagnostics.ts'
 import type { BackupStatus } from '../../api/json/status.ts'
 import type { createEventEncoders } from './responses/event-encoder.ts'
 import type { RequestMeter } from './responses/request-meter.ts'
@@ -51,6 +52,8 @@ export interface HttpServices {
   readonly versions: ServerVersions
   /** Returns undefined while this node is not writing backups. */
   readonly backupStatus?: () => BackupStatus | undefined
+  /** Asks every member about itself. */
+  readonly memberDiagnostics?: () => Promise<readonly MemberDiagnostics[]>
   /** If absent, /metrics responds with 404. */
   readonly metrics?: MetricsSource
   /** If absent, /v1/stores responds with 404. */

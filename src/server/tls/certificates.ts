@@ -106,6 +106,10 @@ export class Certificates {
     return this.#material.credentials
   }
 
+  get clientAuthorities(): readonly X509Certificate[] {
+    return this.#material.authorities
+  }
+
   /** For each use that applies, the certificate whose expiry is the most urgent. `http` is first. */
   get expiries(): CertificateExpiry[] {
     const { chain, authorities } = this.#material

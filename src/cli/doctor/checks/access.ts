@@ -38,7 +38,11 @@ function missingSection(node: NodeReport, { what, code, reason }: MissingSection
   const remedy =
     code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED' ? TOKEN : 'try again, and check the log of this node'
   if (what === 'diagnostics')
-    return note(`${nameOf(node)} did not name its largest holders and expiring tokens`, reason, remedy)
+    return note(
+      `${nameOf(node)} did not name its largest holders and expiring tokens, or report on the other members`,
+      reason,
+      remedy,
+    )
   const parts = what === 'metrics' ? 'its disk, certificate, load and backups were' : 'the other members were'
   return problem(`${nameOf(node)} did not return its ${what}, so ${parts} not checked`, reason, remedy)
 }

@@ -50,18 +50,24 @@ export const statusEndpoints = [
     method: 'GET',
     path: '/v1/diagnostics',
     operationId: 'getDiagnostics',
-    summary: 'List the largest holders of leases, watches and connections, and the accounts whose tokens expire soon',
+    summary:
+      'List the largest holders of leases, watches and connections, the accounts whose tokens expire soon, and the settings of each member',
     permission: 'status',
     responses: { 200: 'DiagnosticsAnswer' },
-    handle({ context: { connections }, responder, request, reply }) {
+    handle({ context: { connections, services }, responder, request, reply }) {
       const found = responder.nodeFor(request).diagnostics()
       const watching = connections?.watches.usage() ?? found.watches
       const isFuller = watching.used / watching.limit > found.watches.used / found.watches.limit
-      responder.json(reply, 200, {
+      const own = {
         ...found,
         watches: isFuller ? watching : found.watches,
         connections: connections?.usage((socket) => responder.clientOf(socket)),
-      })
+      }
+      // A member that is down should not cause a report of a slow request.
+      request.record.isWaiting = true
+      responder.whenResolved(request, reply, Promise.resolve(services.memberDiagnostics?.()), (members) =>
+        responder.json(reply, 200, { ...own, members }),
+      )
     },
   }),
   endpoint({

@@ -1,0 +1,26 @@
+// Detects members whose settings for security and backups differ. These are notes, because members differ during a
+// rollout. A member that does not report a setting is left out of its comparison.
+import { memberDiagnosticsOf, note, type DoctorCheck } from '../check.ts'
+
+const IMPACTS: Readonly<Record<string, string>> = {
+  tls: 'a member that does not require TLS serves all data over plain HTTP',
+  'tls-client-ca': 'some members accept clients that others reject',
+  'audit-file': 'a member without it writes no audit trail',
+  'backup-to': 'the destination of the backups depends on which members are running',
+  'backup-key-file': 'any member may write the backups, and encrypts them only with its own key, if it has one',
+}
+
+export const settings: DoctorCheck = ({ answering }) => {
+  const members = memberDiagnosticsOf(answering)
+  return [...new Set(members.flatMap((member) => Object.keys(member.settings)))].flatMap((flag) => {
+    const groups = [...new Set(members.flatMap((member) => member.settings[flag] ?? []))]
+      .map((value) => ({ value, names: members.filter((one) => one.settings[flag] === value).map(({ name }) => name) }))
+      .sort((a, b) => a.names.length - b.names.length)
+    if (groups.length === 1) return []
+    return note(
+      `the members differ in --${flag}: ${groups.map(({ value, names }) => `${value} on ${names.join(', ')}`).join('; ')}`,
+      IMPACTS[flag] ?? 'the result depends on which member does the work',
+      'unless you are rolling out a change, correct the setting and restart those members one at a time',
+    )
+  })
+}

@@ -1,0 +1,69 @@
+// Collects what each member reports about itself for /v1/diagnostics. The reports travel between the peer ports, so
+// they include members whose client port the caller cannot reach or trust.
+import { createHash } from 'node:crypto'
+import { memberDiagnostics, type MemberDiagnostics } from '../api/json/diagnostics.ts'
+import { Mismatch, parseShape } from '../api/json/shape.ts'
+import { isBucket } from '../backup/schedule/open-archive.ts'
+import type { NodePorts, QuorateNode } from '../node/quorate-node.ts'
+import type { NodeConfig } from './config/index.ts'
+import { showQuantity } from './config/units.ts'
+import type { Certificates } from './tls/certificates.ts'
+
+const CALL = 'diagnostics'
+const TIMEOUT_MS = 1_000
+const NONE = 'none'
+const KEY = 'backup-key-file'
+
+/** Responds to the request of {@link collectDiagnostics}, and passes any other to `next`. */
+export const serveDiagnostics =
+  (describe: () => MemberDiagnostics, next: NodePorts['onMachineRequest']): NodePorts['onMachineRequest'] =>
+  async (request) =>
+    (request as { readonly call?: unknown } | null)?.call === CALL ? describe() : next?.(request)
+
+export async function collectDiagnostics(node: QuorateNode): Promise<MemberDiagnostics[]> {
+  const responses = await Promise.allSettled(
+    node.members().map(({ id }) => node.askMachine(id, { call: CALL, args: [] }, TIMEOUT_MS)),
+  )
+  // An older release responds with null, or with the status of the cluster.
+  const members = responses.flatMap((response) => {
+    const member = parseShape(memberDiagnostics, response.status === 'fulfilled' ? response.value : null)
+    return member instanceof Mismatch ? [] : [member]
+  })
+  // A key's id is a hash, against which guesses could be checked. Clients learn only which members share a key.
+  const keyIds = [...new Set(members.map(({ settings }) => settings[KEY] ?? NONE))].filter((id) => id !== NONE)
+  const withoutKeyId = (member: MemberDiagnostics): MemberDiagnostics => {
+    const number = keyIds.indexOf(member.settings[KEY] ?? NONE) + 1
+    return number === 0 ? member : { ...member, settings: { ...member.settings, [KEY]: `key ${number}` } }
+  }
+  return members.map(withoutKeyId).sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+/** Members of different releases compare these texts, so a new wording needs a new name. */
+export function describeSettings(
+  { tls, backup, auditFile, peerSecretAlso, allowedOrigins = [], trustedProxies = [] }: NodeConfig,
+  certificates: Certificates | undefined,
+  backupKeyId: string | undefined,
+): MemberDiagnostics['settings'] {
+  const authorities = setText(certificates?.clientAuthorities.map(({ fingerprint256 }) => fingerprint256) ?? [])
+  return {
+    tls: tls?.mode ?? NONE,
+    'tls-client-ca':
+      authorities === NONE ? NONE : `CAs ${createHash('sha256').update(authorities).digest('hex').slice(0, 8)}`,
+    'tls-client-account': tls?.clientAccount ?? NONE,
+    'other-peer-secret-file': peerSecretAlso === undefined ? NONE : 'set',
+    'audit-file': auditFile === undefined ? NONE : 'set',
+    'allowed-origins': setText(allowedOrigins),
+    'trusted-proxies': setText(trustedProxies.map(({ address, bits }) => `${address}/${bits}`)),
+    'backup-to': NONE,
+    ...(backup && {
+      // Machines may mount one drive at different paths.
+      'backup-to': isBucket(backup.to) ? backup.to.replace(/\/+$/, '') : 'a directory',
+      [KEY]: backupKeyId ?? NONE,
+      'backup-every': showQuantity('duration', backup.everyMs),
+      'backup-log-every': showQuantity('duration', backup.logEveryMs),
+      'backup-keep': showQuantity('duration', backup.keepMs),
+    }),
+  }
+}
+
+const setText = (items: readonly string[]): string => [...new Set(items)].sort().join(',') || NONE
