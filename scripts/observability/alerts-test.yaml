@@ -267,3 +267,18 @@ tests:
               action: Move queues and bulk data to a separate store. "quorate compact" frees the space, but discards the history.
       - { eval_time: 29m, alertname: QuorateRetentionFills }
       - { <<: *retention, eval_time: 39m }
+
+  - name: a purge fails briefly, and later for a quarter of an hour
+    interval: 1m
+    input_series:
+      - { series: 'quorate_purge_failing{job="a",instance="n1"}', values: '1x4 0x4 1x14 0x4' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: QuoratePurgeFails }
+      - eval_time: 22m
+        alertname: QuoratePurgeFails
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a, instance: n1 }
+            exp_annotations:
+              summary: A purge keeps failing on n1, so its files may still contain the purged values.
+              action: Run "quorate doctor", which names the cause.
+      - { eval_time: 27m, alertname: QuoratePurgeFails }

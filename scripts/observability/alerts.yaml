@@ -99,6 +99,14 @@ groups:
           summary: A part of the backups was missing or damaged. The cluster repairs the newest state automatically.
           action: Run "quorate backup verify", and find out what deletes or changes objects at --backup-to.
 
+      - alert: QuoratePurgeFails
+        expr: quorate_purge_failing == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A purge keeps failing on {{ $labels.instance }}, so its files may still contain the purged values.
+          action: Run "quorate doctor", which names the cause.
+
       - alert: QuorateStatesDiffer
         # increase() misses a mismatch before the first scrape, so a process that has just started counts in full.
         expr: >-

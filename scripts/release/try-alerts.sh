@@ -173,6 +173,8 @@ auth account shop --token-file admin.token
 auth token shop --ttl 3m --output shop.token --token-file admin.token
 say "a disk is full"
 head -c 350M /dev/zero >full/fill
+say "a purge lacks the space to rewrite the state"
+curl -sSf -H "Authorization: Bearer $(<admin.token)" --json '{"key":"secret"}' http://127.0.0.1:18780/v1/purge >/dev/null
 say "disks are slow"
 for pid in $first $second; do timeout 130 strace -qq -f -e trace=pwrite64 -e inject=pwrite64:delay_exit=700000 -o /dev/null -p "$pid" & done
 sleep 135

@@ -39,6 +39,7 @@ export interface NodeStats {
   readonly leases: number
   readonly sessions: number
   readonly expiringTokens: number
+  readonly isPurgeFailing: boolean
   readonly watches: number
   readonly watchesEnded: Readonly<Record<WatchEnd, number>>
   readonly logBytes: number
@@ -105,6 +106,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
     leases: leaseCount,
     sessions: sessionCount,
     expiringTokens: services.expiringTokens().length,
+    isPurgeFailing: cluster.purgeError !== undefined,
     watches: services.watches.watcherCount,
     watchesEnded: services.watches.ended,
     logBytes: ports.log.sizeBytes,

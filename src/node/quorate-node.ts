@@ -18,6 +18,7 @@ import { hashToHex } from '../lib/hash.ts'
 import { DIGEST_VERSION } from '../kv/index.ts'
 import type { LogIndex, NodeId, RoleChange } from '../raft/index.ts'
 import { AccessControl } from './access-control.ts'
+import type { MemberFault } from '../api/json/diagnostics.ts'
 import { describeRole } from './cluster/cluster-view.ts'
 import { ClusterServices } from './cluster/cluster-services.ts'
 import type { BackupClaim } from './cluster/backup-assignment.ts'
@@ -278,12 +279,19 @@ export class QuorateNode implements facade.NodeOperations {
     return this.#driver.applier.coordination.auth.mode
   }
 
+  faults(): MemberFault[] {
+    const faults: MemberFault[] = []
+    const { purgeError } = this.#cluster
+    if (purgeError !== undefined) faults.push({ kind: 'failing-purge', reason: purgeError })
+    return faults
+  }
+
   /** The members as far as this node knows them. */
   members(): readonly MemberInfo[] {
     return this.#roster.members
   }
 
-  /** Sends a request to the store supervisor on a member's machine. Resolves with null if that member has none. */
+  /** Sends a request to a member's `onMachineRequest`. Resolves with null if that member does not handle it. */
   askMachine(member: NodeId, request: object, timeoutMs: number): Promise<unknown> {
     return this.#cluster.control.askMachine(member, request, timeoutMs)
   }

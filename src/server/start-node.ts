@@ -1,7 +1,7 @@
 // The composition root: starts a node from its configuration. This is the only module that knows every adapter.
 import { systemClock } from '../system-clock.ts'
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
-import type { MemberDiagnostics } from '../api/json/diagnostics.ts'
+import type { MemberDiagnostics, MemberFault } from '../api/json/diagnostics.ts'
 import type { BackupStatus } from '../api/json/status.ts'
 import type { StoreList } from '../api/json/stores.ts'
 import { randomBytes } from 'node:crypto'
@@ -102,6 +102,7 @@ export interface StoreRole {
   /** Set for a node of `main` on a machine that hosts stores. */
   readonly onMachineRequest?: NodePorts['onMachineRequest']
   readonly startupCheck?: StoreService['startupCheck']
+  readonly machineFaults?: () => readonly MemberFault[]
   readonly metricsOf?: StoreAdminOptions['metricsOf']
 }
 
@@ -146,11 +147,12 @@ export async function startWith(
 async function start(
   config: NodeConfig,
   logger: PinoLogger,
-  { hasHttp, hasPeers, store, initialVersion, onMachineRequest, startupCheck, metricsOf }: OpenPorts & StoreRole,
+  role: OpenPorts & StoreRole,
   memory: ProcessMemory,
   closers: Closers,
   reopening: Reopening | undefined,
 ): Promise<StartedNode> {
+  const { hasHttp, hasPeers, store, initialVersion, onMachineRequest, machineFaults, startupCheck, metricsOf } = role
   const warning = lowFileLimitWarning(openFilesLimit())
   if (warning !== undefined) logger.warn(warning)
   const certificates = config.tls === undefined ? undefined : await Certificates.open(config.tls, { logger })
@@ -192,6 +194,7 @@ async function start(
   const describe = (): MemberDiagnostics => ({
     name: config.name,
     settings: describeSettings(config, certificates, scheduler?.keyId),
+    faults: [...node.faults(), ...(machineFaults?.() ?? [])],
   })
   const node = await QuorateNode.open(options, {
     clock,

@@ -101,6 +101,7 @@ export class ChildControl {
       hasLeader: leader !== null,
       notReady: Object.values(readiness.checks).find((check) => check !== 'ok') ?? null,
       lacksOnlySpace: lacksOnlySpace(readiness),
+      faults: node.faults().map(({ kind }) => kind),
       term,
       revision,
       dbBytes,

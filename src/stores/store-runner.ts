@@ -70,6 +70,11 @@ export class StoreRunner {
     return this.#replica.isStarting
   }
 
+  /** Why the directory's record cannot be read, if the store is unknown without it. `report` then omits the store. */
+  get unreadableReason(): string | undefined {
+    return this.#name === undefined ? this.#problems.current : undefined
+  }
+
   holds(offset: number): boolean {
     return this.#row?.offset === offset && (this.isHosting || this.#context.relay.holdsPort(this.#id))
   }

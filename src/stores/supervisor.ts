@@ -1,7 +1,9 @@
 // The part of `quorate serve` that runs the stores placed on this machine and relays the ports of all others. It
 // outlives the node of `main`, so that stores keep running while that node starts, rejoins or has no majority.
+import type { MemberFault } from '../api/json/diagnostics.ts'
 import { isLive } from '../api/stores.ts'
 import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
+import { messageOf } from '../lib/errors.ts'
 import type { Clock, Logger } from '../node/ports.ts'
 import type { QuorateNode } from '../node/quorate-node.ts'
 import type { Address, NodeConfig } from '../server/config/index.ts'
@@ -39,6 +41,7 @@ export class StoreSupervisor {
   #scannedAtMs = -Infinity
   /** False until the directories that existed at the start have been listed. */
   #hasScanned = false
+  #scanError: string | undefined
   #timer: NodeJS.Timeout | undefined
 
   constructor(
@@ -84,6 +87,13 @@ export class StoreSupervisor {
   /** Resolves with undefined unless the store's node on this machine responds. */
   async metricsOf(id: string): Promise<string | undefined> {
     return this.#runners.get(id)?.metrics()
+  }
+
+  /** The problems that cannot be attributed to a store. */
+  faults(): MemberFault[] {
+    return [this.#scanError, ...Array.from(this.#runners.values(), (runner) => runner.unreadableReason)]
+      .filter((reason) => reason !== undefined)
+      .map((reason) => ({ kind: 'unreadable-store', reason }))
   }
 
   /** Stops all children in parallel. */
@@ -144,7 +154,9 @@ export class StoreSupervisor {
     try {
       for (const id of await listStoreIds(config.dataDir)) this.#supervise(id)
       this.#hasScanned = true
+      this.#scanError = undefined
     } catch (error) {
+      this.#scanError = messageOf(error)
       logger.warn({ error: String(error) }, 'cannot list the directories of the stores')
     }
   }

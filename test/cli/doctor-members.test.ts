@@ -17,7 +17,7 @@ const USUAL = {
 function member(name, changes = {}) {
   const { authorities, keyId, ...config } = { ...USUAL, ...changes }
   const certificates = { clientAuthorities: authorities.map((fingerprint256) => ({ fingerprint256 })) }
-  return { name, settings: describeSettings(config, certificates, keyId) }
+  return { name, faults: [], settings: describeSettings(config, certificates, keyId) }
 }
 
 const collect = (...responses) =>

@@ -1,5 +1,5 @@
 // The response body of /v1/diagnostics.
-import { count, list, object, optional, record, text, type Infer } from './shape.ts'
+import { count, extensible, list, object, oneOf, optional, record, text, type Infer } from './shape.ts'
 
 export interface ResourceUsage extends Infer<typeof usage> {}
 const usage = object({
@@ -17,6 +17,10 @@ const expiringToken = object({
   expiresInMs: count,
 })
 
+/** A lasting failure of background work, which neither stops the member nor makes it unready. */
+export interface MemberFault extends Infer<typeof memberFault> {}
+const memberFault = object({ kind: extensible(oneOf('failing-purge', 'unreadable-store')), reason: text })
+
 export interface MemberDiagnostics extends Infer<typeof memberDiagnostics> {}
 export const memberDiagnostics = object({
   name: text,
@@ -25,6 +29,7 @@ export const memberDiagnostics = object({
    * absent. Backup keys are numbered within one response.
    */
   settings: record(text),
+  faults: list<MemberFault>(memberFault),
 })
 
 export interface Diagnostics extends Infer<typeof DiagnosticsAnswer> {}

@@ -1,12 +1,14 @@
 // `quorate restore --store`: prepares a store's directory on one machine. The supervisor of that machine then replaces
 // the store in the catalog, which --wait observes through `main`.
 import { randomBytes } from 'node:crypto'
-import { rm } from 'node:fs/promises'
+import { mkdtemp, rm, rmdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { isLive, storeMemberName } from '../../api/stores.ts'
 import type { StoreStatus } from '../../client/index.ts'
 import type { RestoreDestination, RestoreResult } from '../../restore/staging-directory.ts'
 import { machineOfDirectory } from '../../restore/store-sources.ts'
+import { STORES_DIRECTORY } from '../../storage/data-directory.ts'
 import { markRestored, nodeDirectory, readStoreDirectories, storeDirectory } from '../../stores/store-directory.ts'
 import { write } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -52,6 +54,7 @@ export async function restoreStore<T extends RestoreResult>(
     const message = `the names ${store} and ${name} together exceed 63 characters; restore on another machine`
     throw usageError(message)
   }
+  await checkUser(dataDir)
   const local = (await readStoreDirectories(dataDir)).filter((one) => one.name === store)
   const pending = local.find(({ record }) => 'restored' in record && record.restored.rejection === undefined)
   if (pending !== undefined)
@@ -72,6 +75,22 @@ export async function restoreStore<T extends RestoreResult>(
   }
   await markRestored(dataDir, { id, name: store, isOpen: result.isOpen, replaces })
   return { ...result, id }
+}
+
+/** Restored files are private to their owner, so a node that runs as another user could not read them. */
+async function checkUser(dataDir: string): Promise<void> {
+  // The directory itself may be a mount point that belongs to root. While main is being restored, it has only stores.
+  const { uid } = await stat(join(dataDir, 'identity')).catch(() => stat(join(dataDir, STORES_DIRECTORY)))
+  if (uid === 0 || uid === process.geteuid?.()) return
+  // Some file systems give all files the same owner, whoever creates them.
+  const probe = await mkdtemp(join(dataDir, '.owner-'))
+  const created = await stat(probe).finally(() => rmdir(probe))
+  if (created.uid === uid) return
+  throw new CommandFailure(
+    'WRONG_USER',
+    EXIT.usage,
+    `the files in ${printable(dataDir)} belong to user ${uid}, whose node could not read what user ${created.uid} restores. Nothing was restored; run the command as their owner, for example with sudo -u '#${uid}'`,
+  )
 }
 
 /** Resolves with the store's id. Rejects unless the cluster at --endpoints has the store and the machine. */

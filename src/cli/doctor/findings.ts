@@ -17,6 +17,7 @@ import { clocks } from './checks/clocks.ts'
 import { voterChange } from './checks/voter-change.ts'
 import { clusters } from './checks/clusters.ts'
 import { disks } from './checks/disks.ts'
+import { faults } from './checks/faults.ts'
 import { holders } from './checks/holders.ts'
 import { incidents } from './checks/incidents.ts'
 import { leadership } from './checks/leadership.ts'
@@ -44,6 +45,7 @@ const CHECKS: readonly DoctorCheck[] = [
   versions,
   settings,
   divergence,
+  faults,
   slowness,
   readiness,
   disks,

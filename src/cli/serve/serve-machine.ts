@@ -66,6 +66,7 @@ export function serveMachine(given: NodeConfig, warnings: readonly string[]): vo
     const onMachineRequest = (request: unknown) => supervisor!.handle(request as MachineRequest)
     const role = {
       onMachineRequest,
+      machineFaults: () => supervisor!.faults(),
       startupCheck: () => supervisor!.startup.state,
       metricsOf: (id: string) => supervisor!.metricsOf(id),
     }

@@ -151,6 +151,10 @@ export class ClusterServices {
     )
   }
 
+  get purgeError(): string | undefined {
+    return this.#eraser.error
+  }
+
   get isRegistered(): boolean {
     return this.#registration.isDone
   }

@@ -46,6 +46,11 @@ export class Eraser {
     this.#parts = parts
   }
 
+  /** Why the last attempt failed. It is cleared when one succeeds. */
+  get error(): string | undefined {
+    return this.#error
+  }
+
   async progress(): Promise<ErasureProgress> {
     const previousCopies = (await this.#parts.findPreviousCopies?.()) ?? []
     return { erasedIndex: this.#parts.states.erasedIndex, error: this.#error, previousCopies }

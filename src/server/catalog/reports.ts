@@ -1,5 +1,6 @@
 // The reports that a store's node sends to its supervisor, and that supervisors send to each other.
 import type { AuthMode } from '../../api/auth.ts'
+import type { MemberFault } from '../../api/json/diagnostics.ts'
 import type { BackupStatus, ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import type { StoreRow } from '../../api/stores.ts'
 import type { Address } from '../config/index.ts'
@@ -22,6 +23,8 @@ export interface ChildReport {
   readonly notReady: string | null
   /** True if a full disk is the only failed check. Older releases omit it. */
   readonly lacksOnlySpace?: boolean
+  /** Absent before release 0.11.0. */
+  readonly faults?: readonly MemberFault['kind'][]
   readonly term: number
   readonly revision: number
   readonly dbBytes: number

@@ -209,6 +209,9 @@ function problemsOf(store: ObservedStore, reports: MachineReports, members: read
     else if (child.notReady !== null)
       problems.push(`The node on ${machine} is not ready: ${child.notReady.replace(/\.$/, '')}.`)
   }
+  for (const { machine, child } of copies)
+    for (const kind of child?.faults ?? [])
+      problems.push(`The node on ${machine} reports a fault: ${kind.replaceAll('-', ' ')}.`)
   const mayBeLost = phase === 'running' && report === undefined && !isBeingRestored(store)
   if (mayBeLost && machines.every((machine) => reports.has(machine)))
     problems.push(

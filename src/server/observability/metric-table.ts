@@ -175,6 +175,9 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
     'Number of accounts whose last token is within 14 days, and within a sixth of its lifetime, of its expiry.',
     (node) => node.expiringTokens,
   ),
+  ofNode('quorate_purge_failing', 'Whether the last attempt of this node to erase purged values failed.', (node) =>
+    Number(node.isPurgeFailing),
+  ),
   ofNode('quorate_watches', 'Number of open watches on this node.', (node) => node.watches),
   {
     name: 'quorate_rejection_age_seconds',

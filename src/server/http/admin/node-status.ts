@@ -51,7 +51,7 @@ export const statusEndpoints = [
     path: '/v1/diagnostics',
     operationId: 'getDiagnostics',
     summary:
-      'List the largest holders of leases, watches and connections, the accounts whose tokens expire soon, and the settings of each member',
+      'List the largest holders of leases, watches and connections, the accounts whose tokens expire soon, and the settings and faults of each member',
     permission: 'status',
     responses: { 200: 'DiagnosticsAnswer' },
     handle({ context: { connections, services }, responder, request, reply }) {

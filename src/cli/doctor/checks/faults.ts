@@ -1,0 +1,25 @@
+// Reports background work that keeps failing on a member that otherwise serves normally.
+import type { MemberFault } from '../../../api/json/diagnostics.ts'
+import { memberDiagnosticsOf, problem, type DoctorCheck, type Finding } from '../check.ts'
+
+export const faults: DoctorCheck = ({ answering }) =>
+  memberDiagnosticsOf(answering).flatMap((member) => member.faults.map((fault) => findingOf(member.name, fault)))
+
+function findingOf(name: string, { kind, reason }: MemberFault): Finding {
+  switch (kind) {
+    case 'failing-purge':
+      return problem(
+        `a purge is failing on ${name}, so its files may still contain the purged values`,
+        reason,
+        'remove the cause; the member retries automatically, and quorate purge --status shows its progress',
+      )
+    case 'unreadable-store':
+      return problem(
+        `${name} cannot read the directory of a store, which may hold a pending restore`,
+        reason,
+        "to discard a restore, delete its directory stores/ID. Then make the node's user the owner of all files; any remaining restore then replaces its store",
+      )
+    default:
+      return problem(`${name} reports the fault ${String(kind)}`, reason, 'check the log of this node')
+  }
+}
