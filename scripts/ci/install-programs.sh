@@ -44,6 +44,7 @@ if [[ $parts == *' weekly '* ]]; then
   # Each of these two depends on the executable for this platform. Its install script would only move it.
   from_npm bun '@oven/bun-*/bin/bun' bun@1.5.0
   from_npm deno '@deno/*/deno' deno@2.9.6
+  from_npm yarn-4 .bin/yarn @yarnpkg/cli-dist@4.19.0
   from_npm orval .bin/orval orval@8.48.0
   from_npm nswag .bin/nswag nswag@14.7.1
   from_conda dotnet lib/dotnet/dotnet dotnet=10

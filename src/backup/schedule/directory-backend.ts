@@ -2,6 +2,7 @@
 import { promises as fs } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ArchiveError } from '../format/errors.ts'
+import { syncHandle } from '../../platform/sync-handle.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { MountGuard } from './mount-guard.ts'
@@ -80,7 +81,7 @@ export class DirectoryBackend implements ArchiveBackend {
       const handle = await fs.open(partial, 'w', 0o600)
       try {
         await handle.writeFile(content)
-        await handle.sync()
+        await syncHandle(handle)
       } finally {
         await handle.close()
       }
