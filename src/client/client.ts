@@ -520,7 +520,7 @@ export class Client {
    *   was recorded, it can resolve with false, so put all work into `body`.
    * - If `body` throws, the call rejects and the next caller runs the job. After a retryable `ClientError` or the loss
    *   of the lock, the call tries again instead. After three runs that lost the lock, it rejects with LEASE_NOT_FOUND.
-   * - Concurrent calls of one client for a slot share the first call's run. If that fails, they all reject.
+   * - Concurrent calls wait in a queue. If the job fails, each of them runs it in turn, until one succeeds.
    * - A job that is interrupted runs again, so make it safe to run twice, and pass the lock as `fence` to its writes.
    */
   runOnce(

@@ -135,15 +135,34 @@ describe('concurrent calls of one client', () => {
     expect([(await Promise.all(calls)).filter(Boolean).length, run.mock.calls.length]).toEqual([20, 20])
   })
 
-  test('all reject if their run fails, and the next call runs the job', async () => {
+  test('each run their own function after a failure, until one succeeds', async () => {
     const { anna } = await start()
-    const failure = new Error('failed')
-    const run = vi.fn().mockRejectedValueOnce(failure)
-    expect(await Promise.all([1, '1'].map((slot) => outcomeOf(anna.runOnce('job', slot, run))))).toEqual([
-      failure,
-      failure,
-    ])
-    expect(await anna.runOnce('job', 1, run)).toBe(true)
+    const failures = [new Error('first'), new Error('second')]
+    const bodies = [...failures.map((failure) => () => Promise.reject(failure)), nothing, nothing]
+    const calls = bodies.map((body) => outcomeOf(anna.runOnce('job', 1, body)))
+    expect(await Promise.all(calls)).toEqual([...failures, true, false])
+  })
+
+  test('do not each take the lock to learn that their slot is done', async () => {
+    const { anna } = await start()
+    const withLock = vi.spyOn(anna, 'withLock')
+    await Promise.all(Array.from({ length: 50 }, () => anna.runOnce('job', 1, nothing)))
+    expect(withLock).toHaveBeenCalledTimes(2)
+  })
+
+  test('wait for a hung job only until it has lost its lock', async () => {
+    const { cluster, anna } = await start()
+    const [hanging, run] = [deferred(), vi.fn()]
+    const calls = [() => hanging.promise, run, run].map((body) => anna.runOnce('job', 1, body, { onProblem: nothing }))
+    await cluster.advance('1m')
+    expect(run).not.toHaveBeenCalled()
+    await cluster.isolate(anna)
+    await cluster.advance('30s')
+    await cluster.heal()
+    await cluster.advance('30s')
+    expect(run).toHaveBeenCalledOnce()
+    hanging.resolve()
+    expect(await Promise.all(calls)).toEqual([false, true, false])
   })
 
   test.for([0, 1, 2, 3])('continue if call %i is aborted, and never run its function', async (aborted) => {
@@ -197,6 +216,32 @@ test('a job that is interrupted by close has an unknown outcome', async () => {
   vi.spyOn(process, 'emitWarning').mockImplementationOnce(nothing)
   onTestFinished(() => void vi.restoreAllMocks())
   await expect(anna.runOnce('job', 1, () => anna.close())).rejects.toMatchObject({ code: 'CLOSED', outcome: 'unknown' })
+})
+
+test.for([
+  ['may not write', ['read', 'lock'], nothing, 'PERMISSION_DENIED', 403],
+  [
+    'loses its token',
+    ['read', 'write', 'lock'],
+    (admin, id) => admin.auth.change({ revoke: [id] }),
+    'UNAUTHENTICATED',
+    401,
+  ],
+] as const)('a job whose account %s has an unknown outcome', async ([, allow, act, code, status]) => {
+  const { cluster, anna } = await start()
+  vi.spyOn(process, 'emitWarning').mockImplementation(nothing)
+  onTestFinished(() => void vi.restoreAllMocks())
+  const admin = cluster.client({ token: (await anna.auth.init()).token })
+  const roles = { jobs: { grants: [{ prefix: 'cron/', allow }] } }
+  await admin.auth.change({ mode: 'enforce', roles, accounts: { jobs: { roles: ['jobs'] } } })
+  const { token, id } = await admin.auth.createToken('jobs')
+  const client = cluster.client({ token })
+  const own = await outcomeOf(client.put('other', ''))
+  await expect(client.runOnce('job', 1, () => Promise.reject(own))).rejects.toBe(own)
+  const run = vi.fn(() => act(admin, id))
+  const error = await outcomeOf(client.runOnce('job', 1, run))
+  expect(error).toMatchObject({ code, status, outcome: 'unknown', message: expect.stringContaining('has run') })
+  expect(run).toHaveBeenCalledOnce()
 })
 
 test('an outage that the lock survives does not repeat the job', async () => {

@@ -32,14 +32,12 @@ export interface JobCall {
 type Attempt =
   | { readonly outcome: 'completed' }
   | { readonly outcome: 'skipped'; readonly marker: Entry }
-  | { readonly outcome: 'not-started' | 'failed' | 'lost-lock'; readonly error: unknown }
+  | { readonly outcome: 'not-started' | 'failed' | 'not-recorded' | 'lost-lock'; readonly error: unknown }
 
 const REMEMBER_MS_DEFAULT = 7 * 86_400_000
 const LOST_LOCKS_MAX = 3
 
 export class JobRun {
-  /** Whether a call that waits for this run wants an existing marker to be renewed. */
-  renewsMarker: boolean
   readonly #host: JobHost
   readonly #call: JobCall
   readonly #request: CallOptions
@@ -49,7 +47,6 @@ export class JobRun {
   #lastError: unknown
 
   constructor(host: JobHost, call: JobCall) {
-    this.renewsMarker = call.rememberMs === undefined
     this.#host = host
     this.#call = call
     this.#request = { timeoutMs: call.lockOptions.timeoutMs }
@@ -66,13 +63,16 @@ export class JobRun {
         case 'completed':
           return true
         case 'skipped':
-          if (this.renewsMarker) await this.#renew(attempt.marker)
+          if (this.#call.rememberMs === undefined) await this.#renew(attempt.marker)
           return false
         case 'lost-lock':
           if (++lostLocks === LOST_LOCKS_MAX) throw this.#lostTooOften(attempt.error)
           break
         case 'failed':
           if (!isRetryable(attempt.error)) throw attempt.error
+          break
+        case 'not-recorded':
+          if (!isRetryable(attempt.error)) throw this.#notRecorded(attempt.error)
           break
         case 'not-started':
           if (!isRetryable(attempt.error)) throw this.#interrupted(attempt.error)
@@ -83,17 +83,12 @@ export class JobRun {
   }
 
   async #attempt(): Promise<Attempt> {
-    const { core, withLock, queues } = this.#host
+    const { withLock, queues } = this.#host
     const { job, lockOptions, supervisor } = this.#call
-    const marker = await core
-      .get(this.#key, { ...this.#request, signal: supervisor.signal })
-      .catch((error: unknown) => {
-        // During an outage, the request for the lock waits and reports the delay.
-        if (!isOutage(error) && !supervisor.hasEnded) throw error
-      })
+    let marker = await this.#findMarker()
     if (marker !== undefined) return { outcome: 'skipped', marker }
 
-    // Only one slot of a job waits in the store, because each waiter takes a lease and a connection.
+    // Only one call for a job waits in the store, because each waiter takes a lease and a connection.
     const [earlier, waited] = [queues.get(job), deferred<void>()]
     const last: Promise<unknown> = Promise.all([earlier, waited.promise]).then(
       () => queues.get(job) === last && queues.delete(job),
@@ -101,6 +96,9 @@ export class JobRun {
     queues.set(job, last)
     try {
       await Promise.race([earlier, supervisor.whenEnded()])
+      // An earlier call may have completed the slot. Those behind it then need not take the lock, one after another.
+      if (earlier !== undefined) marker = await this.#findMarker()
+      if (marker !== undefined) return { outcome: 'skipped', marker }
       if (supervisor.hasEnded) throw supervisor.cancellation()
       const locked = (lock: Lock): Promise<Attempt> => {
         waited.resolve()
@@ -112,20 +110,33 @@ export class JobRun {
     }
   }
 
+  /** Resolves with undefined during an outage. The request for the lock then waits, and reports the delay. */
+  async #findMarker(): Promise<Entry | undefined> {
+    const { supervisor } = this.#call
+    try {
+      return await this.#host.core.get(this.#key, { ...this.#request, signal: supervisor.signal })
+    } catch (error) {
+      if (isOutage(error) || supervisor.hasEnded) return undefined
+      throw error
+    }
+  }
+
   async #underLock(lock: Lock): Promise<Attempt> {
     const { core } = this.#host
     const { job, body, rememberMs = REMEMBER_MS_DEFAULT, supervisor } = this.#call
     const marker = await core.get(this.#key, this.#request)
     if (marker !== undefined) return { outcome: 'skipped', marker }
     if (++this.#runs === 2) supervisor.report(`${this.#subject} is run again`, this.#lastError)
+    let outcome: 'failed' | 'not-recorded' = 'failed'
     try {
       await body(lock)
       if (RELEASED.has(lock)) throw unrecorded('BAD_PARAMETER', `${this.#subject} must not release its lock`)
+      outcome = 'not-recorded'
       await writeMarker(core, this.#key, rememberMs, lock, this.#request)
     } catch (error) {
       const isLost =
         !RELEASED.has(lock) && (lock.signal.aborted || (await isTakenAway(core, lock, error, this.#request)))
-      return { outcome: isLost ? 'lost-lock' : 'failed', error }
+      return { outcome: isLost ? 'lost-lock' : outcome, error }
     }
     await removeOldMarkers(core, `cron/${job}/`, this.#key, this.#request).catch((error: unknown) =>
       this.#reportUpkeep('its old markers remain', error),
@@ -144,6 +155,14 @@ export class JobRun {
   #reportUpkeep(problem: string, error: unknown): void {
     const isPassing = (['CLOSED', 'ABORTED', 'PRECONDITION_FAILED'] as const).some((code) => hasCode(error, code))
     if (!isPassing && !isOutage(error)) this.#call.supervisor.report(`${this.#subject} is done, but ${problem}`, error)
+  }
+
+  /** The write of the marker may have had no effect, but the job has had one. */
+  #notRecorded(error: unknown): unknown {
+    if (!(error instanceof ClientError)) return error
+    const { code, message, retryable, status, details, attempts, cause } = error
+    const facts = { outcome: 'unknown', retryable, status, details, attempts, cause } as const
+    return new ClientError(code, `${this.#subject} has run, but may not be recorded as done: ${message}`, facts)
   }
 
   #interrupted(error: unknown): unknown {

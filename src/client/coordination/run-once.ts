@@ -1,5 +1,5 @@
-// The calls of `runOnce` in one client. Concurrent calls for a slot share the run of the first one.
-import { hasCode, Supervisor } from '../connection/supervisor.ts'
+// Checks the calls of `runOnce`, and ties their waiting to the lifetime of the client.
+import { Supervisor } from '../connection/supervisor.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkFunction, checkOptions, checkText } from '../options/option-checks.ts'
 import { JobRun, type JobCall, type JobHost } from './job-run.ts'
@@ -17,15 +17,8 @@ export interface RunOnceOptions extends Omit<LockOptions, 'waitMs'> {
   readonly signal?: AbortSignal | undefined
 }
 
-interface SharedRun {
-  readonly run: JobRun
-  /** Rejects if the run fails. */
-  readonly ended: Promise<'done' | 'cancelled'>
-}
-
 export class Jobs {
   readonly #host: JobHost
-  readonly #running = new Map<string, SharedRun>()
 
   constructor(core: JobHost['core'], withLock: JobHost['withLock']) {
     this.#host = { core, withLock, queues: new Map() }
@@ -44,7 +37,7 @@ export class Jobs {
     // Any number of calls may wait, so they take none of the client's slots.
     const supervisor = new Supervisor(core, { ...lockOptions, name: 'runOnce', isNested: true })
     const unlisten = core.context.abortListeners.add(core.closed, () => supervisor.shutDown())
-    const result = this.#joinOrStart({ job, slot, body, rememberMs, lockOptions, supervisor })
+    const result = new JobRun(this.#host, { job, slot, body, rememberMs, lockOptions, supervisor }).run()
     core.drain.track(result, { kind: 'waiter', object: supervisor })
     try {
       return await result
@@ -53,35 +46,4 @@ export class Jobs {
       supervisor.close()
     }
   }
-
-  async #joinOrStart(call: JobCall): Promise<boolean> {
-    const { job, slot, rememberMs, supervisor } = call
-    const id = JSON.stringify([job, String(slot)])
-    while (!supervisor.hasEnded) {
-      const shared = this.#running.get(id)
-      if (shared === undefined) return this.#start(id, call)
-      shared.run.renewsMarker ||= rememberMs === undefined
-      if ((await Promise.race([shared.ended, supervisor.whenEnded()])) === 'done') return false
-    }
-    throw supervisor.cancellation()
-  }
-
-  async #start(id: string, call: JobCall): Promise<boolean> {
-    const run = new JobRun(this.#host, call)
-    const result = run.run().finally(() => this.#running.delete(id))
-    const ended: SharedRun['ended'] = result.then(
-      () => 'done',
-      (error: unknown) => (isCancellation(call.supervisor, error) ? 'cancelled' : Promise.reject(error)),
-    )
-    this.#running.set(id, { run, ended })
-    await ended
-    return result
-  }
-}
-
-/** A job may watch the signal of its own call, and throw its reason. The other calls then continue without it. */
-function isCancellation({ signal }: Supervisor, error: unknown): boolean {
-  if (!signal.aborted) return false
-  if (hasCode(error, 'ABORTED') || hasCode(error, 'CLOSED')) return true
-  return error === signal.reason || (error instanceof Error && error.cause === signal.reason)
 }
