@@ -155,7 +155,9 @@ export class RequestContext implements facade.NodeWithValues {
       missingForRenewal(client, this.#services.coordination, command.lease)
     const propose = (withinMs: number): void =>
       this.#node.write(scopedToAccount(client, command), withinMs, done, client)
-    if (findMissing() === undefined) return propose(timeoutMs)
+    const suspected = findMissing()
+    // In permissive mode, `passes` only counts the missing permission.
+    if (suspected === undefined || client.passes([suspected])) return propose(timeoutMs)
     const halfMs = Math.ceil(timeoutMs / 2)
     this.#services.inspect(this.#inTurn(barrier('linearizable', halfMs)), findMissing, (outcome) => {
       const missing = outcome instanceof QuorateError ? undefined : outcome.found

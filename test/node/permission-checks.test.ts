@@ -125,6 +125,25 @@ describe('a renewal', () => {
     expect([await renew(), await renew('lease-claim')]).toEqual(['renewed', 'renewed'])
   })
 
+  it.each([
+    ['its own lock', () => asShop(lock('lock', 'a', LEASE)), [{ needs: 'lock', on: 'a' }]],
+    ['its own election', () => asShop(lock('election', 'a', LEASE)), [{ needs: 'lock', on: 'a' }]],
+    ['a permitted lock', () => asShop(lock('lock', 'b', LEASE)), []],
+    ['keys that it may not write', () => leaseWith(['a']), [{ needs: 'write', on: 'a' }]],
+    ['keys of which it may write one', () => leaseWith(['a', 'b']), []],
+    ["another account's lock", () => asAdmin(lock('lock', 'b', LEASE)), [{ needs: 'cluster', on: 'admin' }]],
+    ['an unowned lock', () => call('nobody', leader, 'write', lock('lock', 'a', LEASE), 5_000), [{ needs: 'lock' }]],
+  ])('of %s succeeds in permissive mode, which reports it if enforcing rejects it', async (_, create, missing) => {
+    await change({ kind: 'mode', mode: 'permissive' })
+    await create()
+    await change(role('b', 'write', 'lock'))
+    expect(await renew()).toBe('renewed')
+    const report = cluster.node(follower).nodeFor(credentialsOf('admin')).permissions()
+    expect(report.missing).toMatchObject(missing.map((row) => ({ account: 'shop', count: 1, ...row })))
+    await change({ kind: 'mode', mode: 'enforce' })
+    expect((await renew()) === 'renewed').toBe(missing.length === 0)
+  })
+
   it('is proposed if its denial cannot be confirmed', async () => {
     await leaseWith(['a'])
     await change(role('b', 'write'))

@@ -2,7 +2,7 @@
 // revoked, because its holder relies on the TTL of the last renewal.
 import type { LeaseId } from '../../api/commands.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
-import { locking, type RequiredPermission } from '../../api/required-permissions.ts'
+import { locking, onCluster, type RequiredPermission } from '../../api/required-permissions.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import type { GuardedClient } from './guarded-client.ts'
 
@@ -12,10 +12,14 @@ export function missingForRenewal(
   state: CoordinationState,
   id: LeaseId,
 ): RequiredPermission | undefined {
-  if (!client.isEnforced) return undefined
+  if (client.isFree) return undefined
   const lease = state.leaseContents(id)
-  // Apply decides about leases that are missing, unowned or another account's.
-  if (lease?.account !== client.account) return undefined
+  if (lease === undefined) return undefined
+  if (lease.account !== client.account) {
+    // Apply decides about a lease that is unowned or another account's, but it cannot report what it would reject.
+    if (client.isEnforced || client.isAdmin) return undefined
+    if (lease.account !== '') return onCluster('admin')
+  }
   const { permissions } = client
   if (lease.contender !== undefined) {
     const required = locking(lease.contender.name)
