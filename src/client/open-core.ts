@@ -59,7 +59,7 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
     processName: ports.processName ?? processName(),
     abortListeners: new AbortListeners(),
     store: new RespondingStore(expected?.identity),
-    servingStore: new ServingStore(expected?.identity),
+    servingStore: new ServingStore(expected?.identity, clock),
   }
   const core = new ClientCore(context, prng.fork('ids'), {
     name: options.name ?? '',

@@ -5,6 +5,7 @@ import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/clie
 import type { Endpoint } from './endpoints.ts'
 import type { ClientRequest } from './requests.ts'
 import type { AttemptFailure } from './responses.ts'
+import type { TokenRejection } from './serving-store.ts'
 
 /** Why a call has stopped. `failed` means that no retry was allowed or had time. */
 export type StopReason = 'failed' | 'timed out' | 'aborted' | 'closed'
@@ -16,9 +17,12 @@ interface FailedAttempt {
 }
 
 export class CallFailures {
+  /** If set, the error reports it instead of the last failure. */
+  rejection: TokenRejection | undefined
   readonly #request: Pick<ClientRequest<unknown>, 'name' | 'kind'>
   #outcome: Outcome = 'not-applied'
   #reported: FailedAttempt | undefined
+  #endpoints: Set<Endpoint> | undefined
 
   constructor(request: Pick<ClientRequest<unknown>, 'name' | 'kind'>) {
     this.#request = request
@@ -26,11 +30,16 @@ export class CallFailures {
 
   /** `stopped` is set if the call has cancelled the attempt. Such a failure says less than most others. */
   add(failed: FailedAttempt, stopped: StopReason | undefined): void {
-    const { index, failure } = failed
+    const { index, endpoint, failure } = failed
+    this.#endpoints = (this.#endpoints ?? new Set()).add(endpoint)
     if (this.#request.kind !== 'read' && failure.outcome === 'unknown') this.#outcome = 'unknown'
     const isLaterSilence =
       stopped === 'timed out' && failure.kind !== 'not-sent' && index > (this.#reported?.index ?? -1)
     if (this.#reported === undefined || stopped === undefined || isLaterSilence) this.#reported = failed
+  }
+
+  hasFailedAt(endpoint: Endpoint): boolean {
+    return this.#endpoints?.has(endpoint) === true
   }
 
   toError(reason: StopReason, attempts: number, elapsedMs: number, signal: AbortSignal | undefined): ClientError {
@@ -45,7 +54,7 @@ export class CallFailures {
       const facts = { outcome, retryable: isRetryableClientCode(code), attempts, cause }
       return new ClientError(code, `${name} was cancelled: ${what} (${summary})${hint}`, facts)
     }
-    const { endpoint, failure } = this.#reported!
+    const { endpoint, failure } = this.rejection ?? this.#reported!
     const { code, message, retryable, status, details, cause } = failure
     // Transport errors already name the endpoint.
     const where = message.includes(endpoint.url) ? '' : `, last at ${endpoint.url}`

@@ -159,7 +159,7 @@ export class Call<T> implements SlotHolder {
 
   #onFailure(attempt: Attempt, index: number, error: unknown): void {
     const { kind, isPrompt } = this.#request
-    const { timing, endpoints } = this.#context
+    const { timing, endpoints, servingStore } = this.#context
     const stopped = this.#state.is === 'stopping' ? this.#state.reason : undefined
     const failure = failureOf(error, stopped === 'timed out' ? attempt.ageMs : undefined)
     this.#open.splice(this.#open.indexOf(attempt), 1)
@@ -174,7 +174,10 @@ export class Call<T> implements SlotHolder {
     this.#request.onFailure?.(failure, index)
 
     const decision = this.#settings.only === undefined ? decide(kind, failure.kind, failure.outcome) : 'fail'
+    const mayBeRevoked = decision !== 'fail' && !attempt.isDetached
+    this.#failures.rejection = mayBeRevoked ? servingStore.lastingRejection(this.#startedMs) : undefined
     if (decision === 'fail' || !this.#isRunning) return this.#stop('failed')
+    if (this.#failures.rejection !== undefined && this.#hasTriedAll) return this.#stop('failed')
     // A read may time out because it waits for a revision that does not exist.
     if (kind !== 'read') attempt.measureTimeout(kind, failure)
     // Otherwise, a later attempt has already replaced this one.
@@ -191,6 +194,12 @@ export class Call<T> implements SlotHolder {
     if (usesHome) pauseMs = Math.max(pauseMs, timing.reconnectJitterMs(this.#retries.backoffs, leftMs))
     this.#state = { is: 'pausing', untilMs: !isProbe && hasTimeFor(pauseMs, leftMs) ? clock.now() + pauseMs : Infinity }
     this.#schedule()
+  }
+
+  /** Whether each endpoint has failed this call, or has had its time to respond. */
+  get #hasTriedAll(): boolean {
+    const silent = new Set(this.#open.filter(({ isOverdue }) => isOverdue).map(({ endpoint }) => endpoint))
+    return this.#context.endpoints.all.every((endpoint) => silent.has(endpoint) || this.#failures.hasFailedAt(endpoint))
   }
 
   get #isRunning(): boolean {

@@ -17,6 +17,7 @@ import type { Deadline } from './deadline.ts'
 import { ObjectAttempts, type AttemptOwner } from './object-attempts.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
 import { decide } from './retry-policy.ts'
+import { isRejectedByOtherStore } from './serving-store.ts'
 import { hasTimeFor } from './timing.ts'
 import { inBackground, TransportError, type ClientClock } from './transport.ts'
 
@@ -329,7 +330,10 @@ export class Supervisor implements AttemptOwner {
     const isTransient =
       failure === undefined ? isOutage(error) : decide('read', failure.kind, failure.outcome) !== 'fail'
     const verdict = policy({ error, isTransient, isOverdue })
-    if (verdict === 'end' || !hasTimeFor(backoffMs, this.leftMs)) throw error
+    if (verdict === 'end' || !hasTimeFor(backoffMs, this.leftMs)) {
+      const rejection = isTransient && failure && this.context.servingStore.lastingRejection(this.#sinceMs)
+      throw rejection ? errorOf(this.name, rejection.failure, this.#failures) : error
+    }
     this.#hasOutlastedTimeout ||= isOverdue
     // The policy may have called `onProblem`, which may have closed the object.
     if (verdict === 'retry' && !this.hasEnded)
@@ -373,7 +377,10 @@ export const hasCode = (error: unknown, code: ClientError['code']): error is Cli
 /** A proxy in front of an unavailable cluster responds with its own error page, and a stalled node with 408. */
 export const isOutage = (error: unknown): boolean =>
   error instanceof ClientError &&
-  (error.retryable || error.code === 'UNEXPECTED_ANSWER' || error.code === 'REQUEST_TIMEOUT')
+  (error.retryable ||
+    error.code === 'UNEXPECTED_ANSWER' ||
+    error.code === 'REQUEST_TIMEOUT' ||
+    isRejectedByOtherStore(error))
 
 function errorOf(name: string, failure: AttemptFailure, attempts: number): ClientError {
   const { code, message, retryable, status, details, cause } = failure

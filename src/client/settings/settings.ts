@@ -8,7 +8,9 @@ import type { ClientCore } from '../core.ts'
 import { follow, type WatchEvent } from '../watches/change-feed.ts'
 import { CopyPosition } from '../watches/copy-position.ts'
 import { getRequest } from '../connection/requests.ts'
+import { isRejectedByOtherStore } from '../connection/serving-store.ts'
 import {
+  isOutage,
   retryAll,
   retryUntilTimeout,
   Supervisor,
@@ -404,7 +406,7 @@ export class Settings<D extends object> implements AsyncDisposable {
         const entry = await this.#core.run(getRequest(key, { revision }), options)
         if (entry !== undefined) entries.set(key, entry)
       } catch (error) {
-        if (!(error instanceof ClientError) || error.retryable) throw error
+        if (!(error instanceof ClientError) || isOutage(error)) throw error
         unknown.add(key)
       }
     }
@@ -426,7 +428,8 @@ const recordsOf = (states: ReadonlyMap<SettingDefinition, State>, revision: numb
   )
 
 /** A gateway's own rejection counts as an outage elsewhere, because it does not come from a node. */
-const isDenial = (error: unknown): boolean => error instanceof ClientError && [401, 403].includes(error.status ?? 0)
+const isDenial = (error: unknown): boolean =>
+  error instanceof ClientError && [401, 403].includes(error.status ?? 0) && !isRejectedByOtherStore(error)
 
 /** The value stays in use, so this is not a problem for `onProblem`, which may exit. */
 function warnIfRounded({ keys }: SettingDefinition, stored: StoredSetting | undefined, found: ParsedSetting): void {
