@@ -5,6 +5,8 @@
 //   <!-- file: NAME -->          is saved under this name
 //   <!-- not run: REASON -->     only its command, flag and file names are checked
 //
+// If a block that is not run can overwrite or delete keys, test it in test/system/cluster/docs-data-loss.test.ts.
+//
 // A text block directly below a shell block is its result. Its lines must be printed in that order, and other lines may
 // come between them. The last command may fail if the result shows an error.
 import { readFileSync } from 'node:fs'
@@ -71,6 +73,15 @@ export function blocksOf(page: string): readonly Block[] {
     blocks.push(isResult ? { ...blocks.pop()!, result: linesOf(text, line) } : { kind, text, line, language, note })
   }
   return blocks
+}
+
+/** Returns the only block of a page, such as `guides/http`, that is marked as not run and contains `part`. */
+export function unrunBlock(page: string, part: string): string {
+  const found = blocksOf(readPage(`docs/${page}.md`)).filter(
+    ({ kind, text }) => kind === 'unrun' && text.includes(part),
+  )
+  if (found.length !== 1) throw new Error(`${page}.md has ${found.length} blocks with "${part}" that are not run`)
+  return found[0]!.text
 }
 
 const linesOf = (text: string, first: number): readonly ExpectedOutput[] =>

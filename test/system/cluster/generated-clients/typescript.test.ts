@@ -2,6 +2,7 @@
 import { realpath, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { unrunBlock } from '../../../support/docs/page.ts'
 import { programFor } from '../../../support/programs.ts'
 import { expectWorkingTypeScript, pathOf, run, useNode } from './trial.ts'
 
@@ -51,6 +52,10 @@ it('works with openapi-fetch', async (context) => {
     import createClient from 'openapi-fetch'
     import type { paths } from './api.js'
     const api = createClient<paths>({ baseUrl })
+    {
+      ${unrunBlock('guides/http', 'api.PUT')}
+      if (data !== 'dark') throw new Error("the manual's example has stored " + data)
+    }
     for (const [at, blob] of blobs.entries()) {
       const [params, headers] = [{ path: { key: prefix + at } }, { 'Content-Type': blob.type }]
       const isText = blob.type !== 'application/octet-stream'
