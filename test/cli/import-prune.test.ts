@@ -356,7 +356,7 @@ const schema = (isValid, preset) => ({
   '~standard': { validate: (value = preset) => (isValid(value) ? { value } : { issues: [{ message: 'is wrong' }] }) },
 })
 const STRINGS = constantFrom('', '1.10', 'true', 'null', '"a"', ' 1', '[1]', 'a\n', 'a\r\n', '\ufeffa', ']', '{', 'yes')
-const NAMES = constantFrom('key', 'value', 'header', 'é "', ':', 'a/b')
+const NAMES = constantFrom('key', 'value', 'header', 'é "', ' :', 'a/b')
 const MAPS = dictionary(NAMES, oneof(STRINGS, jsonValue({ maxDepth: 2 })), { maxKeys: 3 })
 
 /** `commits` generates a member of the file, the value that the application must see, and the objects to keep. */
