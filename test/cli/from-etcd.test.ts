@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 import { bytes, openNode, under } from '../server/etcd/harness.ts'
+import { outcomesOfRace } from '../support/races.ts'
 import { until } from '../support/real-cluster.ts'
 import { run } from './data-harness.ts'
 
@@ -146,6 +147,37 @@ test('keeps and reports changes by other clients, and overwrites them with --rep
   expect(await content('mine/')).toEqual({ a: 'here', b: 'here', own: 'here' })
   expect(await once('mine/', '--replace')).toMatchObject({ exitCode: 0 })
   expect(await content('mine/')).toEqual({ a: 'etcd', b: 'later', c: 'etcd', own: 'here' })
+})
+
+let races = 0
+test.each([
+  ['create', (prefix) => put(`${prefix}new`, '2'), 'new'],
+  ['replace', (prefix) => put(`${prefix}old`, '2'), 'old'],
+  ['delete', (prefix) => remove(`${prefix}old`), 'old'],
+])('keeps the write of a client that races for a key that it is about to %s', async (_, change, key) => {
+  const outcomes = await outcomesOfRace(async (race) => {
+    const prefix = `race${races++}/`
+    await put(`${prefix}old`, '1')
+    await once(prefix)
+    await change(prefix)
+    await race(
+      () => once(prefix),
+      () => client.put(prefix + key, 'rival'),
+    )
+    return (await content(prefix))[key]
+  })
+  expect(outcomes).toEqual(['rival'])
+})
+
+test('follows a transaction whose keys are more than a page apart', async () => {
+  await transaction(Array.from({ length: 30 }, (_, at) => [`apart/${at + 10}`, '1']))
+  await once('apart/')
+  await following('apart/', async () => {
+    const success = ['apart/10', 'apart/39'].map((key) => ({ request_delete_range: { key: bytes(key) } }))
+    await etcd.call('KV/Txn', { success })
+    await absence('apart/10')
+  })
+  expect(await client.count({ prefix: 'apart/' })).toBe(28)
 })
 
 test('copies leased keys only with --lease-ttl, which starts when the import exits', async () => {
