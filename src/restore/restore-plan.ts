@@ -1,7 +1,13 @@
 // Selects and verifies the base backup and the log segments that a restore needs, and finds out what is missing.
-import { ArchiveError, BackupError, isBackupDamage } from '../backup/format/errors.ts'
+import { ArchiveError, BackupError, isBackupDamage, isColdObject } from '../backup/format/errors.ts'
 import type { Preamble } from '../backup/format/preamble.ts'
-import { gapText, isComplete, type Archive, type BaseBackup } from '../backup/schedule/archive.ts'
+import {
+  gapText,
+  isComplete,
+  type Archive,
+  type BaseBackup,
+  type ListedBaseBackup,
+} from '../backup/schedule/archive.ts'
 import type { LogSegmentName } from '../backup/schedule/names.ts'
 import { readChain, type NamedLogSegment } from './log-segments.ts'
 import { timeOfEntry, timeText, type EntryTime, type RecoveryTarget } from './recovery-target.ts'
@@ -44,6 +50,7 @@ export const CLOCK_CHECK_MS = 3_600_000
 /**
  * Rejects if changes before the target are known to be missing, unless the target accepts that. A damaged base backup
  * is reported and skipped in favor of an earlier one. Only base backups before the entry `beforeIndex` are considered.
+ * One in cold storage is skipped only if a later one is used.
  */
 export async function planRestore(
   archive: Archive,
@@ -52,13 +59,24 @@ export async function planRestore(
   onDamage: (error: Error) => void,
   beforeIndex = Infinity,
 ): Promise<RestorePlan> {
-  const bases = await archive.bases(cluster, onDamage)
+  const cold = new Map<ListedBaseBackup, Error>()
+  const bases = await archive.bases(cluster, (error, base) =>
+    isColdObject(error) ? cold.set(base, error) : onDamage(error),
+  )
   const { atMs = Infinity, revision = Infinity } = target
   // `takenAtMs` only selects a candidate. The time of its last change is checked once its state is installed.
   const candidates = bases.filter(
     ({ preamble }) => preamble.takenAtMs <= atMs && preamble.revision <= revision && preamble.index < beforeIndex,
   )
-  for (const base of candidates.toReversed()) {
+  // Names sort by age, but lack the revision. Only an earlier manifest can show that it is beyond the target.
+  const endIndex = Math.min(
+    beforeIndex,
+    bases.find(({ preamble }) => preamble.revision > revision)?.preamble.index ?? Infinity,
+  )
+  const [newestCold] = [...cold.keys()]
+    .filter(({ takenAtMs, index }) => takenAtMs <= atMs && index < endIndex)
+    .sort((a, b) => (a.name < b.name ? 1 : -1))
+  for (const base of candidates.filter(({ name }) => name > (newestCold?.name ?? '')).toReversed()) {
     try {
       await archive.checkBase(base)
     } catch (error) {
@@ -68,6 +86,7 @@ export async function planRestore(
     }
     return await planLogs(archive, cluster, base, bases, target)
   }
+  if (newestCold !== undefined) throw cold.get(newestCold)!
   throw new ArchiveError('NO_BACKUP', `${archive.backend.name} ${noBaseText(bases)}`)
 }
 
@@ -192,8 +211,8 @@ class LogScan {
         this.#add(next.value)
       }
     } catch (error) {
-      // Segments after the target may need another key or a later release.
-      if (!(error instanceof BackupError && this.hasPassedTarget)) throw error
+      // Segments after the target may need another key or a later release, or be in cold storage.
+      if (!this.hasPassedTarget || !(error instanceof BackupError || isColdObject(error))) throw error
     }
   }
 

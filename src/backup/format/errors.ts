@@ -40,12 +40,17 @@ export type ArchiveErrorCode =
 export class ArchiveError extends Error {
   override readonly name = 'ArchiveError'
   readonly code: ArchiveErrorCode
+  /** The object is in an archival storage class. It is not damaged, but cannot be read until it is retrieved. */
+  readonly isCold: boolean = false
 
   constructor(code: ArchiveErrorCode, message: string, options?: ErrorOptions) {
     super(message, options)
     this.code = code
   }
 }
+
+export const isColdObject = (error: unknown): error is ArchiveError & { readonly isCold: true } =>
+  error instanceof ArchiveError && error.isCold
 
 const DAMAGE: ReadonlySet<string> = new Set(['DAMAGED', 'INCOMPLETE', 'NOT_A_BACKUP', 'MISSING_OBJECT'])
 

@@ -22,6 +22,7 @@ interface BucketContext {
 
 /** An unsuccessful response. */
 export class S3Error extends ArchiveError {
+  override readonly isCold: boolean
   readonly status: number
   readonly reason: string
   /** Whether the same request may succeed later. */
@@ -31,6 +32,7 @@ export class S3Error extends ArchiveError {
 
   constructor(code: 'MISSING_OBJECT' | 'PLACE_FAILED', message: string, response: S3Response) {
     super(code, message)
+    this.isCold = codeOf(response) === COLD_OBJECT
     this.status = response.status
     this.reason = reasonOf(response)
     this.isTransient = isTransient(response)
@@ -43,6 +45,7 @@ const SKEW_MS_MAX = 60_000
 const TRANSIENT_CODES =
   /^(SlowDown|Throttl|RequestTimeout$|RequestLimit|TooManyRequests|InternalError|ServiceUnavailable|OperationAborted)/
 export const STALE_CREDENTIALS = /^(ExpiredToken|InvalidToken|TokenRefreshRequired|InvalidAccessKeyId|RequestExpired)/
+const COLD_OBJECT = 'InvalidObjectState'
 const NEEDS_VIRTUAL_HOST = /^(SecondLevelDomain|PathStyle|VirtualHost)/
 
 function isTransient(response: S3Response): boolean {
@@ -84,6 +87,8 @@ export function s3ErrorOf(call: S3Request, response: S3Response, context: Bucket
 
 function hintOf(response: S3Response, { bucket, url, region }: BucketContext): string {
   const code = codeOf(response) ?? ''
+  if (code === COLD_OBJECT)
+    return "the object is in an archival storage class. To use it, retrieve it with the tools of your storage service, and check the bucket's lifecycle rules"
   if (code.startsWith('Expired') || code === 'TokenRefreshRequired')
     return 'the temporary credentials have expired. Restart the node with new ones, or use a role, or a credentials file, which is reread for each request'
   if (NEEDS_VIRTUAL_HOST.test(code)) {

@@ -1,7 +1,7 @@
 // Reads and writes the backups in one storage backend: base backups (full copies of the state) and the log segments
 // between them.
 import { createHash } from 'node:crypto'
-import { ArchiveError, isBackupDamage } from '../format/errors.ts'
+import { ArchiveError, isBackupDamage, isColdObject } from '../format/errors.ts'
 import { keyIdOf } from '../format/cipher.ts'
 import { compressed, decompressed } from '../format/compression.ts'
 import {
@@ -133,14 +133,20 @@ export class Archive {
     return this.#read({ name }, (content) => isWrittenWith(single(content), this.#key))
   }
 
-  /** Returns the complete base backups, oldest first. Those with a damaged manifest are reported and skipped. */
-  async bases(cluster: string, onDamage: (error: Error) => void = () => {}): Promise<BaseBackup[]> {
+  /**
+   * Returns the complete base backups, oldest first. Those whose manifest is damaged or in cold storage are reported
+   * and skipped.
+   */
+  async bases(
+    cluster: string,
+    onSkipped: (error: Error, base: ListedBaseBackup) => void = () => {},
+  ): Promise<BaseBackup[]> {
     const listed = await this.listBases(cluster)
     const found = await Promise.all(
-      listed.filter(isComplete).map(({ name }) =>
-        this.manifest(name).catch((error: unknown) => {
-          if (!isBackupDamage(error)) throw error
-          onDamage(error)
+      listed.filter(isComplete).map((base) =>
+        this.manifest(base.name).catch((error: unknown) => {
+          if (!isBackupDamage(error) && !isColdObject(error)) throw error
+          onSkipped(error, base)
           return undefined
         }),
       ),

@@ -1,6 +1,6 @@
 // Summarizes the scheduled backups of a cluster without a key. It reads only listings, manifests and the preambles of
 // the last log segments, so it finds missing objects, but little corruption.
-import { isBackupDamage } from '../../backup/format/errors.ts'
+import { isBackupDamage, isColdObject } from '../../backup/format/errors.ts'
 import type { Preamble } from '../../backup/format/preamble.ts'
 import { chainFrom, gapAfter, gapText, isComplete, missingChunk, type Archive } from '../../backup/schedule/archive.ts'
 import type { LogSegmentName } from '../../backup/schedule/names.ts'
@@ -30,7 +30,7 @@ export async function contentsOf(archive: Archive, { cluster, store }: ArchivedC
   const log = newest && (await endOfLog(archive, cluster, newest.preamble, onDamage))
   for (const { name } of listed.filter((one) => !isComplete(one) && one.index > (log?.end.index ?? Infinity)))
     warnings.push(`later changes are in ${name}, which is incomplete or still being written`)
-  const latest = log?.end ?? (await archive.anyPreamble(cluster))
+  const latest = log?.end ?? (await archive.anyPreamble(cluster).catch(ignoreCold))
   const replaces = latest?.lostClusters?.at(-1)?.clusterId
   return {
     cluster,
@@ -45,6 +45,11 @@ export async function contentsOf(archive: Archive, { cluster, store }: ArchivedC
     ...(log?.gap !== undefined && { gap: log.gap }),
     ...(warnings.length > 0 && { warnings }),
   }
+}
+
+/** The warnings already name the manifests in cold storage. */
+function ignoreCold(error: unknown): undefined {
+  if (!isColdObject(error)) throw error
 }
 
 /** Finds the last point that follows `base` without a gap, and describes any segments beyond it. */

@@ -3,7 +3,7 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promises as fs } from 'node:fs'
-import { ArchiveError } from '../../backup/format/errors.ts'
+import { ArchiveError, isColdObject } from '../../backup/format/errors.ts'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import type { Archive } from '../../backup/schedule/archive.ts'
 import { isBucket, openArchive } from '../../backup/schedule/open-archive.ts'
@@ -62,14 +62,23 @@ export const isSelected = (store: string, { allStores, store: wanted = MAIN_STOR
 
 /**
  * Selects the clusters of a store, or of all its shards, whose id starts with `cluster`. A cluster without a readable
- * object counts as `main`, so that a plain `verify` reports the damage.
+ * object counts as `main`, so that a plain `verify` reports the damage. One in cold storage may belong to any
+ * store, so it is always selected.
  */
 async function select(archive: Archive, options: ArchiveCommandOptions): Promise<Selection> {
   const { store: wanted = MAIN_STORE, cluster: idPrefix = '' } = options
+  const storeOf = async (cluster: string): Promise<string> => {
+    try {
+      return (await archive.anyPreamble(cluster))?.store ?? MAIN_STORE
+    } catch (error) {
+      if (isColdObject(error)) return wanted
+      throw error
+    }
+  }
   const all = await Promise.all(
     (await archive.clusters())
       .filter((cluster) => cluster.startsWith(idPrefix))
-      .map(async (cluster) => ({ cluster, store: (await archive.anyPreamble(cluster))?.store ?? MAIN_STORE })),
+      .map(async (cluster) => ({ cluster, store: await storeOf(cluster) })),
   )
   const clusters = all
     .filter(({ store }) => isSelected(store, options))

@@ -1,5 +1,5 @@
 // `quorate backup verify` for scheduled backups: reads every object, and checks that the newest state can be restored.
-import { isBackupDamage, isKeyMismatch, ArchiveError } from '../../backup/format/errors.ts'
+import { isBackupDamage, isColdObject, isKeyMismatch, ArchiveError } from '../../backup/format/errors.ts'
 import { shardName, withoutShard } from '../../api/stores.ts'
 import {
   chainFrom,
@@ -36,28 +36,30 @@ export interface VerifyOptions extends ArchiveCommandOptions {
   readonly pause?: () => Promise<unknown>
 }
 
-/** The verification fails unless `damaged` and `missing` are empty. */
+/** The verification fails unless `damaged`, `cold` and `missing` are empty. */
 interface VerifyReport {
   checked: number
   readonly damaged: string[]
+  /** Objects in an archival storage class, which could not be checked. */
+  readonly cold: string[]
   /** Why the newest state cannot be restored, and what can. */
   readonly missing: string[]
   /** What affects only earlier states. */
   readonly warnings: string[]
 }
 
-/** Resolves with true if no object is damaged, and the newest state of each selected cluster can be restored. */
+/** Resolves with true if every object is intact, and the newest state of each selected cluster can be restored. */
 export async function verifyArchive(io: DataIo, archive: Archive, options: VerifyOptions): Promise<boolean> {
   const selection = await selectSome(archive, options)
   const { clusters, otherStores } = selection
   const missing = options.cluster === undefined ? missingShards(clusters, options) : []
-  const report: VerifyReport = { checked: 0, damaged: [], missing, warnings: [] }
+  const report: VerifyReport = { checked: 0, damaged: [], cold: [], missing, warnings: [] }
   for (const one of clusters) await new ClusterVerification(archive, one, report).run(io, options)
-  const { checked, damaged, warnings } = report
-  const ok = damaged.length === 0 && missing.length === 0
+  const { checked, damaged, cold, warnings } = report
+  const ok = damaged.length === 0 && cold.length === 0 && missing.length === 0
   await printWarnings(io, warnings)
   if (options.json === true) {
-    const details = Object.entries({ missing, warnings, otherStores }).filter(([, lines]) => lines.length > 0)
+    const details = Object.entries({ cold, missing, warnings, otherStores }).filter(([, lines]) => lines.length > 0)
     await writeJson(io, { ok, checked, damaged, ...Object.fromEntries(details) })
     return ok
   }
@@ -65,6 +67,7 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
     for (const one of clusters) await write(io.stdout, coverageText(await contentsOf(archive, one), true))
   const summary =
     section(damageHeading(damaged.length, checked), damaged.map(withoutRepeatedName)) +
+    section(`${cold.length} of the backups and log segments could not be checked, starting with`, cold.slice(0, 1)) +
     section('the newest state cannot be restored', missing)
   await write(io.stdout, ok ? `all ${checked} backups and log segments are intact\n` : summary)
   await printOthers(io, otherStores)
@@ -159,6 +162,11 @@ class ClusterVerification {
       await reading
       return []
     } catch (error) {
+      if (isColdObject(error)) {
+        this.#report.checked--
+        this.#report.cold.push(error.message)
+        return []
+      }
       if (!isKeyMismatch(error) && !isBackupDamage(error)) throw error
       const damage = isPartial && error.code === 'MISSING_OBJECT' ? 'missing-chunk' : 'damage'
       return [{ name, index, error, cause: isKeyMismatch(error) ? 'key' : damage }]
@@ -172,7 +180,8 @@ class ClusterVerification {
       const plan = (): Promise<RestorePlan> => planRestore(this.#archive, this.#cluster, {}, () => {})
       return await planWhenSettled(io, this.#archive, plan, pause)
     } catch (error) {
-      if (!(error instanceof ArchiveError && (error.code === 'NO_BACKUP' || isBackupDamage(error)))) throw error
+      if (!(error instanceof ArchiveError && (error.code === 'NO_BACKUP' || error.isCold || isBackupDamage(error))))
+        throw error
       this.#report.missing.push(`${this.#label}: ${error.message}`)
       return undefined
     }

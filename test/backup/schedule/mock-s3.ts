@@ -28,6 +28,8 @@ export class MockS3 {
   readonly objects = new Map<string, Buffer>()
   /** Faults to inject, one for each upcoming request. */
   readonly faults: Fault[] = []
+  /** The error codes with which reads of single objects fail. */
+  readonly unreadable = new Map<string, string>()
   requests = 0
   /** How far the mock's clock is ahead. */
   aheadMs = 0
@@ -80,6 +82,7 @@ export class MockS3 {
     if (bucket !== 'backups') return refuse(404, 'NoSuchBucket')
     const key = decodeURIComponent(parts.join('/'))
     if (key === '') return this.#list(url.searchParams, response)
+    if (request.method === 'GET' && this.unreadable.has(key)) return refuse(403, this.unreadable.get(key)!)
     const found = this.objects.get(key)
     if (request.method === 'PUT') this.objects.set(key, body)
     else if (request.method === 'DELETE' && this.refusesRemoval) return refuse(403, 'AccessDenied')
