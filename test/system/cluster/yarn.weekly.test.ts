@@ -71,7 +71,7 @@ test("nodes, stores, the CLI and the client work under Plug'n'Play", { timeout: 
   expect(await (await fetch(url, { headers: { accept: 'text/html' } })).text()).toContain('<html')
 
   await quorate('put', 'shop/greeting', 'hello')
-  expect(await yarn('node', 'app.mjs', url)).toBe('1\n2')
+  expect(await yarn('node', 'app.mjs', url)).toBe('1n\n2n')
   expect(await read('cache.json')).toContain('greeting')
   await writeFile(join(project, 'all.jsonl'), 'an earlier export')
   await quorate('export', '--output', 'all.jsonl')
