@@ -47,6 +47,7 @@ export type { NodeOptions, NodePorts } from './node-options.ts'
 const TRANSFER_MESSAGES: Readonly<Record<LeaderFault, string>> = {
   'low-space': 'free disk space is below the reserve: transferring leadership to a member with more space',
   'stalled-state': 'this node is stalled: transferring leadership to a member that makes progress',
+  'damaged-state': 'the state of this node is damaged: transferring leadership, so that it can be replaced',
 }
 
 export class QuorateNode implements facade.NodeOperations {
@@ -146,6 +147,7 @@ export class QuorateNode implements facade.NodeOperations {
       transport,
       space: this.#space,
       health: this.#health,
+      isStateDamaged: () => ports.states.current.damage !== undefined,
       onOffered: (to, fault) => {
         logger.info({ to: this.#roster.nameOf(to) }, TRANSFER_MESSAGES[fault])
         this.#driver.requestTurn()
@@ -283,6 +285,8 @@ export class QuorateNode implements facade.NodeOperations {
     const faults: MemberFault[] = []
     const { purgeError } = this.#cluster
     if (purgeError !== undefined) faults.push({ kind: 'failing-purge', reason: purgeError })
+    const { damage } = this.#ports.states.current
+    if (damage !== undefined) faults.push({ kind: 'damaged-state', reason: damage.reason })
     return faults
   }
 

@@ -1,6 +1,7 @@
 // Detecting and repairing members that compute or store a corrupt state.
 import { afterEach, describe, expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
+import { StateCorruptionError } from '../../src/storage/state-db/format/errors.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster: MemoryCluster
@@ -35,6 +36,38 @@ async function startedAgain(name) {
 }
 
 const isReady = (name) => cluster.node(name).readiness().ok
+
+describe('a state that works, but whose files are damaged', () => {
+  const damage = (name) =>
+    Object.defineProperty(cluster.states.get(name)!.current, 'damage', {
+      value: new StateCorruptionError(name, 'a bit flipped'),
+    })
+
+  it.each(['leader', 'follower'])('is replaced on a %s', async (role) => {
+    cluster = await MemoryCluster.started(3)
+    await cluster.mustPut('n1', 'a', '1')
+    const name = role === 'leader' ? cluster.leader! : cluster.followers[0]!
+    damage(name)
+    await startedAgain(name)
+    expect(cluster.states.get(name)!.isWaiting).toBe(true)
+    await cluster.until(() => isReady(name))
+    expect(await cluster.mustGet(name, 'a')).toBe('1')
+  })
+
+  it.each([1, 2, 3, 5])('is kept by one member if all %i have one', async (size) => {
+    cluster = await MemoryCluster.started(size)
+    await cluster.mustPut('n1', 'a', '1')
+    const names = [...cluster.nodes.keys()]
+    for (const name of names) damage(name)
+    await cluster.advance(30_000)
+    const kept = names.filter((name) => !cluster.failures.has(name))
+    expect(kept).toHaveLength(1)
+    expect(cluster.node(kept[0]!).faults()).toMatchObject([{ kind: 'damaged-state' }])
+    for (const name of names) if (name !== kept[0]) await startedAgain(name)
+    await cluster.until(() => isReady(kept[0]))
+    expect(await cluster.mustGet(kept[0]!, 'a')).toBe('1')
+  })
+})
 
 describe('the consistency check', () => {
   it('finds no mismatch in equal states', async () => {

@@ -19,7 +19,10 @@ const expiringToken = object({
 
 /** A lasting failure of background work, which neither stops the member nor makes it unready. */
 export interface MemberFault extends Infer<typeof memberFault> {}
-const memberFault = object({ kind: extensible(oneOf('failing-purge', 'unreadable-store')), reason: text })
+const memberFault = object({
+  kind: extensible(oneOf('failing-purge', 'unreadable-store', 'damaged-state')),
+  reason: text,
+})
 
 export interface MemberDiagnostics extends Infer<typeof memberDiagnostics> {}
 export const memberDiagnostics = object({

@@ -49,13 +49,13 @@ export function shownFile(value: string | undefined): string | undefined {
 
 const OPERAND = String.raw` [\w.@-]*[\w@-]`
 const WITHOUT_OPERAND =
-  'status|doctor|top|restore|purge|store list|member (?:list|cancel)|auth (?:init|list|rescue)|upgrade (?:status|finish)'
+  'status|export|doctor|top|restore|purge|store list|member (?:list|cancel)|auth (?:init|list|rescue)|upgrade (?:status|finish)'
 const WITH_OPERAND =
   'get|compact|transfer-leader|backup(?: list| verify)?|store (?:adopt|create)|auth (?:mode|revoke|token)|' +
   'member (?:add|replace|remove|promote|demote|distrust)'
 const COMMAND = new RegExp(
   `(?<!")quorate ((?:${WITHOUT_OPERAND}|(?:${WITH_OPERAND})${OPERAND}|store move(?:${OPERAND}){3})` +
-    `(?: --(?:by|without)${OPERAND}| --(?!store )[a-z-]+)*)(?: --store(${OPERAND}))?`,
+    `(?: --(?:by|without|output)${OPERAND}| --(?!store )[a-z-]+)*)(?: --store(${OPERAND}))?`,
   'g',
 )
 

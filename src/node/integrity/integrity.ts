@@ -56,5 +56,6 @@ export class Integrity {
   sweep(): void {
     this.#check.sweep()
     this.#scrubScheduler.sweep()
+    this.repair.sweep()
   }
 }

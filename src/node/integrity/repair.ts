@@ -21,7 +21,7 @@ export interface RepairParts {
   readonly roster: Pick<Roster, 'self' | 'others' | 'nameOf'>
   readonly raft: Pick<RaftNode, 'leaderId' | 'standing' | 'status' | 'confState'>
   readonly transport: Pick<PeerTransport, 'hello' | 'control'>
-  readonly states: Pick<StateStorage, 'distrust'>
+  readonly states: Pick<StateStorage, 'distrust' | 'current'>
   readonly clock: Clock
   readonly logger: Logger
   /** This node's release. */
@@ -93,6 +93,16 @@ export class Repair {
     if (from.id !== leaderId) throw new Error(`${from.name} is not the leader`)
     // The request may be repeated while this node is already waiting for a snapshot.
     if (standing !== 'stateless') this.#discardState(reason)
+  }
+
+  /**
+   * Gives up a damaged state that still works, but only while another member leads, which proves that it has a state.
+   * A leader first transfers leadership. The last member with a state therefore keeps serving.
+   */
+  sweep(): void {
+    const { states, raft, roster, fail } = this.#parts
+    const { damage } = states.current
+    if (damage !== undefined && raft.leaderId !== undefined && raft.leaderId !== roster.self.id) fail(damage)
   }
 
   /** Called after the driver has stopped. Resolves with the error to report to the node's owner. */

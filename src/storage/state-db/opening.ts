@@ -265,7 +265,25 @@ export async function openState(
   try {
     const stored = await openStoredState({ engine, limiter, where, rowDigest, logger })
     const copy = (): Promise<CopiedState> => copyState(store, engine, state, numbers.next())
-    const db = new StateDb({ engine, stored, where, limiter, clock, logger, limits, recordDigest, rowDigest, copy })
+    const findDamage = async (): Promise<StateCorruptionError | undefined> => {
+      const checked = state.number
+      const damage = await store.findDamage?.(checked)
+      // A rewrite deletes the files that it has replaced.
+      return state.number === checked ? damage : undefined
+    }
+    const db = new StateDb({
+      engine,
+      stored,
+      where,
+      limiter,
+      clock,
+      logger,
+      limits,
+      recordDigest,
+      rowDigest,
+      copy,
+      findDamage,
+    })
     const state: OpenState = { db, number }
     await db.opened
     return state

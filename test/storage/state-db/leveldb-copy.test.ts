@@ -7,7 +7,7 @@ import { Prng } from '../../../src/lib/prng.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter.ts'
 import { scanRows, type Engine } from '../../../src/storage/state-db/disk/engine.ts'
-import { copyDatabase } from '../../../src/storage/state-db/disk/leveldb-copy.ts'
+import { copyDatabase, prepareDatabaseCopy } from '../../../src/storage/state-db/disk/leveldb-copy.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
 import { currentManifest, logRecords, readVersion } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
 import { readIntactVersion } from '../../../src/storage/state-db/disk/torn-manifest.ts'
@@ -171,6 +171,14 @@ describe('a database with five SSTables and a log', () => {
     expect(Math.max(...read.mock.calls.map(([, , length]) => length))).toBeLessThanOrEqual(262_144)
     expect(isTorn).toBe(false)
     expect([...tables.keys()].sort()).toEqual((await fs.readdir(from)).filter((name) => name.endsWith('.ldb')))
+  })
+
+  it('is not copied, even after a preparation, without the log that its manifest names', async () => {
+    const { from, to } = await filled()
+    await prepareDatabaseCopy(from, to)
+    const log = (await fs.readdir(from)).find((name) => name.endsWith('.log'))
+    await fs.rename(`${from}/${log}`, `${from}/999999.log`)
+    await expect(copyDatabase(from, to)).rejects.toThrow(`${log} failed with ENOENT`)
   })
 
   it('is not copied if an SSTable is lost', async () => {

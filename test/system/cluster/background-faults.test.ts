@@ -1,5 +1,5 @@
 // Faults that leave a node serving: `doctor` reports each of them until its cause is removed.
-import { chown, mkdir, readdir, rm } from 'node:fs/promises'
+import { chown, mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { run } from '../../cli/data-harness.ts'
@@ -68,4 +68,18 @@ it('a purge without the space for a second state, in main and in a store', async
   await expect.poll(async () => (await quorate('purge', '--status')).exitCode).toBe(0)
   expect(await faults()).toEqual([])
   expect(await metrics()).toContain('\nquorate_purge_failing 0\n')
+})
+
+it('a damaged manifest of the only voter, which keeps its state although a new member is waiting', async () => {
+  await quorate('put', 'kept', 'value')
+  const states = join(n1.dataDir, 'groups/0/state')
+  const manifest = (await readdir(states, { recursive: true })).find((name) => /^\d+.MANIFEST-/.test(name))
+  await writeFile(join(states, manifest), 'bad!', { flag: 'r+' })
+  const n2 = await cluster.newcomer('n2')
+  n2.start()
+  await expect.poll(faults).toMatchObject([{ kind: 'damaged-state' }])
+  expect(await doctor()).toContain(`quorate export --output FILE --endpoints ${n1.url}`)
+  expect((await quorate('backup', join(directoryWith(), 'backup'))).exitCode).toBeGreaterThan(0)
+  expect((await quorate('put', 'later', 'value')).exitCode).toBe(0)
+  expect(String((await quorate('export')).stdout)).toMatch(/kept.*later/s)
 })

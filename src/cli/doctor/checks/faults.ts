@@ -19,6 +19,12 @@ function findingOf(name: string, { kind, reason }: MemberFault): Finding {
         reason,
         "to discard a restore, delete its directory stores/ID. Then make the node's user the owner of all files; any remaining restore then replaces its store",
       )
+    case 'damaged-state':
+      return problem(
+        `the state of ${name} is damaged, so it cannot be backed up or copied to new members, and may not survive a restart`,
+        reason,
+        'it is repaired automatically if another voter can lead. Otherwise keep it running, save its keys with quorate export --output FILE, and import them into a new cluster',
+      )
     default:
       return problem(`${name} reports the fault ${String(kind)}`, reason, 'check the log of this node')
   }

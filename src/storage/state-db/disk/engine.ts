@@ -6,6 +6,7 @@
 // - `EngineStore` holds numbered states.
 import type { Revision } from '../../../kv/types.ts'
 import type { Distrust } from '../../../node/ports.ts'
+import type { StateCorruptionError } from '../format/errors.ts'
 import type { EngineCallRunner } from './engine-limiter.ts'
 
 /** An atomic group of writes. `put` and `delete` copy the bytes. */
@@ -156,6 +157,8 @@ export interface EngineStore {
   prepareCopy?(from: number, to: number): Promise<void>
   /** Whether a power failure has torn a write to this closed state. A `repairing` copy omits that write. */
   isTorn?(number: number): Promise<boolean>
+  /** Checks the files of an open state that only a copy, or the next start, would read. */
+  findDamage?(number: number): Promise<StateCorruptionError | undefined>
   /** Syncs the directories of a complete, closed state. */
   sync(number: number): Promise<void>
   /** Stores in a state why it is distrusted. A file fault never replaces an earlier reason. */

@@ -28,6 +28,7 @@ import { copyDatabase, copyRepaired, prepareDatabaseCopy } from './leveldb-copy.
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { currentManifest } from './leveldb-manifest.ts'
+import { findLiveDamage } from './live-damage.ts'
 import { BEFORE_RECORDS, SliceCompactor } from './leveldb-slices.ts'
 import { FIRST_PARTITION, PartitionedEngine, type PartitionStore } from './partitioned-engine.ts'
 import { ReopeningEngine } from './reopening-engine.ts'
@@ -395,6 +396,10 @@ export class LevelDbStore implements EngineStore {
 
   isTorn(number: number): Promise<boolean> {
     return hasTornManifest(this.describe(number))
+  }
+
+  findDamage(number: number): Promise<StateCorruptionError | undefined> {
+    return findLiveDamage(this.describe(number))
   }
 
   /** It skips the later partitions, which are small and may be dropped meanwhile. */

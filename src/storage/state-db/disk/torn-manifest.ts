@@ -15,10 +15,16 @@ import {
 
 /** Whether any database of the state in `where` has a torn manifest. Throws if one is damaged in any other way. */
 export async function hasTornManifest(where: string): Promise<boolean> {
-  const names = await fs.readdir(where, { recursive: true })
-  const databases = names.flatMap((name) => /^(?:records.\d+-\d+.)?(?=CURRENT$)/.exec(name) ?? [])
-  const versions = await Promise.all(databases.map((name) => readIntactVersion(resolve(where, name))))
+  const versions = await Promise.all((await databasesIn(where)).map(readIntactVersion))
   return versions.some(({ isTorn }) => isTorn)
+}
+
+/** Lists the directories of a state's databases. */
+export async function databasesIn(where: string): Promise<string[]> {
+  const names = await fs.readdir(where, { recursive: true })
+  return names
+    .flatMap((name) => /^(?:records.\d+-\d+.)?(?=CURRENT$)/.exec(name) ?? [])
+    .map((name) => resolve(where, name))
 }
 
 /** Reads the version before a torn end, if the manifest has one. Throws if it is damaged in any other way. */
@@ -44,7 +50,7 @@ function hasLostFlush({ logNumber, tables }: ManifestVersion, names: ReadonlySet
 }
 
 /** A record is written only after the previous one is durable. Lengths may be damaged, so every byte is tried. */
-function hasRecordFrom(bytes: Buffer, from: number): boolean {
+export function hasRecordFrom(bytes: Buffer, from: number): boolean {
   for (let at = from; at + HEADER_BYTES <= bytes.length; at++) {
     const type = bytes[at + HEADER_BYTES - 1]
     if ((type === FRAGMENT.full || type === FRAGMENT.first) && isIntact(bytes, at)) return true
@@ -59,7 +65,7 @@ const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
 })
 
 /** A fragment starts with the masked CRC-32C of its type and data (LevelDB's util/crc32c.h). */
-function isIntact(bytes: Buffer, at: number): boolean {
+export function isIntact(bytes: Buffer, at: number): boolean {
   let crc = -1
   const end = Math.min(bytes.length, at + HEADER_BYTES + bytes.readUInt16LE(at + 4))
   for (let next = at + HEADER_BYTES - 1; next < end; next++) crc = (crc >>> 8) ^ CRC_TABLE[(crc ^ bytes[next]!) & 255]!

@@ -1,0 +1,40 @@
+// Looks for damage in the files that an open LevelDB database reads only at its next opening: CURRENT, the manifest and
+// the logs. LevelDB may be appending to them, so an incomplete end proves nothing. A complete fragment with a wrong
+// checksum does, because a file grows only by bytes that have been written.
+import { promises as fs } from 'node:fs'
+import { StateCorruptionError } from '../format/errors.ts'
+import { currentManifest, HEADER_BYTES, logRecords, ManifestReader } from './leveldb-manifest.ts'
+import { databasesIn, hasRecordFrom, isIntact } from './torn-manifest.ts'
+
+/** Checks every database of the state in `where`. Rejects if a file cannot be read. */
+export async function findLiveDamage(where: string): Promise<StateCorruptionError | undefined> {
+  for (const database of await databasesIn(where)) {
+    const damage = await damageIn(database)
+    // A single look may overlap the reopening of a database, which replaces its manifest.
+    if (damage !== undefined && damage === (await damageIn(database))) return new StateCorruptionError(database, damage)
+  }
+  return undefined
+}
+
+async function damageIn(where: string): Promise<string | undefined> {
+  const manifest = await currentManifest(where)
+  const names = await fs.readdir(where)
+  if (!names.includes(manifest)) return 'the manifest that CURRENT names is missing'
+  let hasWrongChecksum = false
+  const check = (bytes: Buffer, at: number): boolean => {
+    if (isIntact(bytes, at)) return true
+    // Zeros are space that has not been written yet.
+    hasWrongChecksum = bytes.subarray(at, at + HEADER_BYTES).some((byte) => byte !== 0)
+    return false
+  }
+  const { size, end, logNumber } = await new ManifestReader(`${where}/${manifest}`).read(check)
+  // A damaged length looks like an incomplete end, unless a record follows it within the bytes that were parsed.
+  const hasLaterRecord =
+    end < size && hasRecordFrom((await fs.readFile(`${where}/${manifest}`)).subarray(0, size), end + HEADER_BYTES)
+  if (hasWrongChecksum || hasLaterRecord) return `${manifest} is corrupt after byte ${end}`
+  for (const log of names.filter((name) => name.endsWith('.log') && parseInt(name) >= logNumber)) {
+    const records = [...logRecords(await fs.readFile(`${where}/${log}`), 0, check)]
+    if (hasWrongChecksum) return `${log} is corrupt after ${records.length} records`
+  }
+  return undefined
+}

@@ -1,0 +1,103 @@
+// After a failed copy, a state counts as damaged only if its own files are. It keeps working in either case.
+import { promises as fs } from 'node:fs'
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
+import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { currentManifest, logRecords } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
+import { findLiveDamage } from '../../../src/storage/state-db/disk/live-damage.ts'
+import { GROWING, overwrite, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'
+import { levelFixture } from './support.ts'
+
+afterEach(() => void vi.restoreAllMocks())
+
+async function open() {
+  const fixture = await levelFixture()
+  const states = await fixture.open(GROWING)
+  onTestFinished(() => states.current.close().then(() => fixture.dispose()))
+  await overwrite(states.current, 2 * WRITES_PER_MIB)
+  await states.current.drain()
+  return { states, state: states.current, where: `${fixture.directory}/state/1` }
+}
+
+const manifestIn = async (where) => `${where}/${await currentManifest(where)}`
+const logIn = async (where) => `${where}/${(await fs.readdir(where)).find((name) => name.endsWith('.log'))}`
+
+async function flip(path, at, mask = 1) {
+  const bytes = await fs.readFile(path)
+  bytes[at] ^= mask
+  await fs.writeFile(path, bytes, { flag: 'r+' })
+}
+
+it.each([
+  ['the manifest', manifestIn],
+  ['the manifest of the records', (where) => manifestIn(`${where}/records/0-0`)],
+  ['CURRENT', (where) => `${where}/CURRENT`],
+])('a copy reveals damage in %s, which a rewrite removes', async (_, pathIn) => {
+  const { states, state, where } = await open()
+  await flip(await pathIn(where), 12)
+  await expect(state.scrub()).rejects.toThrow(`the state cannot be copied: the state in ${where}`)
+  expect(state.damage).toMatchObject({ code: 'STATE_CORRUPTION' })
+  await overwrite(state, 10)
+  await verifyOverwrites(state)
+  await states.rewrite()
+  expect(state.damage).toBeUndefined()
+  await state.scrub()
+})
+
+it.each([
+  ['a full disk', () => Promise.reject(Object.assign(new Error('no space'), { code: 'ENOSPC' }))],
+  ['a copy with a damaged manifest', async (copy) => flip(await manifestIn(copy), 12)],
+  [
+    'a copy that opens without its data',
+    async (copy) => {
+      for (const name of await fs.readdir(copy)) {
+        if (!/\.(?:log|ldb)$/.test(name)) continue
+        // A table is a link to the original.
+        await fs.rm(`${copy}/${name}`)
+        await fs.writeFile(`${copy}/${name}`, '')
+      }
+    },
+  ],
+])('%s fails only that copy', async (_, spoil) => {
+  const { state } = await open()
+  vi.spyOn(LevelDbStore.prototype, 'copy').mockImplementationOnce(async function (from, to) {
+    await this.copy(from, to)
+    await spoil(this.describe(to))
+  })
+  await expect(state.scrub()).rejects.toThrow(/no space|cannot be copied/)
+  expect(state.damage).toBeUndefined()
+  await state.scrub()
+  await overwrite(state, 10)
+})
+
+it('every damaged byte of a manifest is found, unless it looks like an incomplete end, which is never damage', async () => {
+  const { where } = await open()
+  const path = await manifestIn(where)
+  const bytes = await fs.readFile(path)
+  const [, lastRecord] = [...logRecords(bytes, 0)].at(-2)
+  for (let at = 0; at < bytes.length; at++) {
+    await fs.writeFile(path, bytes.subarray(0, at))
+    expect(await findLiveDamage(where), `cut at ${at}`).toBeUndefined()
+    await fs.writeFile(path, bytes)
+    await flip(path, at, 1 << (at % 8))
+    const isLastLength = at === lastRecord + 4 || at === lastRecord + 5
+    if (!isLastLength) expect(await findLiveDamage(where), `byte ${at}`).toBeDefined()
+  }
+  await fs.writeFile(path, Buffer.concat([bytes, Buffer.alloc(100)]))
+  expect(await findLiveDamage(where)).toBeUndefined()
+})
+
+it('a damaged log is found', async () => {
+  const { where } = await open()
+  await flip(await logIn(where), 12)
+  expect((await findLiveDamage(where)).detail).toMatch(/log is corrupt after 0 records/)
+})
+
+it('writes and compactions in progress are never taken for damage', async () => {
+  const { state, where } = await open()
+  for (let round = 0; round < 8; round++) {
+    const writing = overwrite(state, WRITES_PER_MIB)
+    for (let look = 0; look < 5; look++)
+      expect([undefined, 'ENOENT']).toContain(await findLiveDamage(where).catch(({ code }) => code))
+    await writing
+  }
+})
