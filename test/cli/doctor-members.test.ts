@@ -45,7 +45,7 @@ describe('settings', () => {
     ['backup-keep', { backup: { ...BACKUP, keepMs: 1 } }],
   ]
 
-  it.each(DIFFERENCES)('one note names the member with another --%s: %j', async (flag, changes) => {
+  it.each(DIFFERENCES)('one note names the member with another --%s: %j', async (flag: string, changes) => {
     const what = expect.stringMatching(`^the members differ in --${flag}: .+ on n3; .+ on n1, n2$`)
     expect(await compare(member('n3', changes))).toMatchObject([{ level: 'note', what }])
     expect(JSON.stringify(await collect(member('n3', changes)))).not.toMatch(/reveal|abcd0123/)

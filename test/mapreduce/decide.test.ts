@@ -1,5 +1,5 @@
 // Tests the master's scheduling decisions for given pool states.
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeEach, expect, test } from 'vitest'
 import { decide } from '../../src/mapreduce/decide.ts'
 import { namesOf } from '../../src/mapreduce/pool.ts'

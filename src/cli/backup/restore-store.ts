@@ -84,7 +84,8 @@ async function checkUser(dataDir: string): Promise<void> {
   if (uid === 0 || uid === process.geteuid?.()) return
   // Some file systems give all files the same owner, whoever creates them.
   const probe = await mkdtemp(join(dataDir, '.owner-'))
-  const created = await stat(probe).finally(() => rmdir(probe))
+  const created = await stat(probe)
+  await rmdir(probe)
   if (created.uid === uid) return
   throw new CommandFailure(
     'WRONG_USER',
