@@ -98,6 +98,7 @@ import type { SchemaOutput, StandardSchema } from './options/schema.ts'
 import { ConnectionEvents, type ClientEvents, type ClientListener } from './cluster/connection-events.ts'
 import { isBranded } from '../lib/brand.ts'
 import { withoutUndefined } from '../lib/objects.ts'
+import { warnOfSurplusArguments } from './parameter-counts.ts'
 
 /** An undefined argument stands for a prefix that is missing, unlike an omitted one. */
 const absentRange = ({ length }: IArguments): RangeOptions => (length === 0 ? {} : { prefix: undefined })
@@ -127,6 +128,7 @@ export class Client {
 
   static {
     Object.defineProperty(this.prototype, Symbol.for('quorate.Client'), { value: true })
+    warnOfSurplusArguments(this.prototype)
   }
 
   readonly #core: ClientCore
@@ -376,7 +378,6 @@ export class Client {
     body: (transaction: Transaction) => Promise<T> | T,
     options: TransactionOptions = {},
   ): Promise<T> {
-    // `Drain.write` would push the caller out of the stack traces that locate a misuse.
     this.#core.drain.beginWrite('transaction', 'new')
     try {
       return await runOptimisticTransaction(this.#core, body, options)

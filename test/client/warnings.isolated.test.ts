@@ -4,6 +4,7 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { warnOfMisuse } from '../../src/client/errors/misuse.ts'
 import { op, when } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
+import { SUBJECTS } from './argument-cases.ts'
 
 // The process warns once for each kind, so the reports are observed before that filter.
 vi.mock('../../src/client/errors/misuse.ts', { spy: true })
@@ -87,6 +88,14 @@ async function withUnloadedSettings(changesOf) {
   await Promise.all([settings.set(changesOf(settings.values)), cluster.heal().then(() => cluster.advance('5s'))])
 }
 
+const MIRROR_READS = [
+  (mirror) => mirror.get('k'),
+  (mirror) => mirror.has('k'),
+  (mirror) => mirror.size,
+  (mirror) => [...mirror],
+  (mirror) => [...mirror.keys(), ...mirror.values()],
+]
+
 const MISTAKES = {
   BYPASSED_TRANSACTION: [
     ...WRITES.map((write) => () => client.transaction(async (tx) => void [await tx.get('k'), await write()])),
@@ -119,6 +128,13 @@ const MISTAKES = {
   UNCOMMITTED_ENTRY: [
     async () => when('k').isUnchanged(await client.transaction((tx) => (tx.put('k', '2'), tx.get('k')))),
   ],
+  SURPLUS_ARGUMENT: [
+    () => when('k', '=', '1'),
+    () => op.add('n', 1, 5),
+    () => client.deleteRange({ prefix: 'k' }, () => {}),
+    async () => (await client.get('k')).text('hex'),
+  ],
+  MIRROR_NOT_READY: MIRROR_READS.map((read) => () => read(client.mirror('k'))),
   UNLOADED_SETTINGS: [() => withUnloadedSettings((values) => ({ ...values, a: 5 }))],
 }
 
@@ -140,6 +156,22 @@ const beside = (before, other, after) => async () => {
 }
 
 const CORRECT = [
+  () => [
+    ['k'].map(op.get.bind(op)),
+    Array.from(['k'], when),
+    new Set(['k']).forEach(op.get.bind(op)),
+    [1].map(op.add.bind(op, 'n')),
+  ],
+  () => expect(client.deleteRange({ prefix: 'k' }, {})).rejects.toThrow('takes one argument'),
+  ...[
+    ...['ready', 'state', 'isCurrent', 'revision'].map((name) => (mirror) => void mirror[name]),
+    (mirror) => mirror.onChange(() => {}),
+    (mirror) => mirror.refresh(),
+  ].map((prepare) => async () => {
+    await using mirror = client.mirror('k')
+    await prepare(mirror)
+    for (const read of MIRROR_READS) read(mirror)
+  }),
   ...WRITES.map((write) => beside((tx) => tx.get('k'), write)),
   ...READS.map((read) =>
     beside(
@@ -181,6 +213,31 @@ it.each(CORRECT)('correct code causes no warning in case %#', async (call) => {
   await call()
   expect(kinds()).toEqual([])
 })
+
+/** These take any number of arguments, have their own check, or are not methods of the client. */
+const UNCOUNTED = /^(?:txn\.(?:if|then|else)$|transaction\.add|watcher|functions)/
+
+it.each(Object.keys(SUBJECTS))(
+  'every method of %s warns about a surplus argument, unless it is undefined',
+  async (name) => {
+    const [open, methods] = SUBJECTS[name]
+    const [subject] = [await open(client)].flat()
+    for (const [method, parameters] of Object.entries(methods)) {
+      if (UNCOUNTED.test(`${name}.${method}`)) continue
+      for (const surplus of [undefined, () => {}]) {
+        vi.mocked(warnOfMisuse).mockClear()
+        // The check precedes validation. Invalid arguments keep the call from having any effect.
+        try {
+          const result = subject[method](...parameters.map(() => null), surplus)
+          if (result instanceof Promise) await result
+        } catch (error) {
+          expect(error.name).toBe('ClientError')
+        }
+        expect(kinds().includes('SURPLUS_ARGUMENT'), method).toBe(surplus !== undefined)
+      }
+    }
+  },
+)
 
 const manyCalls = () => Promise.all(Array.from({ length: 500 }, () => [WRITES[0](), READS[0]()]).flat())
 

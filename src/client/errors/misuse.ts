@@ -1,5 +1,6 @@
 // Reports calls that are valid but almost certainly a mistake. Existing applications must keep working, so by default
 // such a call proceeds, with one process warning per kind. For some kinds, a strict client throws instead.
+import { captureStack } from './caller-stack.ts'
 import { argumentError } from './client-error.ts'
 
 /** What goes wrong, and the remedy. A strict client rejects these calls. */
@@ -41,6 +42,9 @@ const WARNINGS = {
     'this key contains the keyText of a binary key, where U+FFFD replaces the invalid bytes, so it names another key; pass key instead of keyText',
   UNCOMMITTED_ENTRY:
     'after tx.put, tx.get returns an entry with the placeholder revision 0, so this condition means that the key is absent; read the key again after the commit',
+  SURPLUS_ARGUMENT:
+    'any further argument is ignored, even a condition or a callback; see the reference for where it belongs',
+  MIRROR_NOT_READY: 'the mirror has not been loaded yet, so every key seems to be missing; await mirror.ready first',
   UNLOADED_SETTINGS:
     'the settings have not been loaded, so this call overwrites the stored values with the defaults; pass only the settings that change, or check isLoaded first',
 } as const
@@ -81,7 +85,7 @@ const OWN_CODE = /^(?:.*[\\/](?:dist|src)[\\/]|.*?(?=:\d+:\d+$))/
 
 /** Undefined if the client and the application are in one bundle. */
 function callerLocation(): string | undefined {
-  const lines = String(new Error('where').stack).split('\n')
+  const lines = String(captureStack().stack).split('\n')
   const frames = lines.flatMap((line) => FRAME.exec(line)?.[1] ?? [])
   const own = OWN_CODE.exec(frames[0] ?? '')?.[0] ?? ''
   return frames.find((frame) => !frame.startsWith(own) && !frame.startsWith('node:'))

@@ -9,17 +9,13 @@ import type { KeyRange } from '../../api/commands.ts'
 import { isInRange } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { warnOfMisuse } from '../errors/misuse.ts'
+import { captureStack, type CallerStack } from '../errors/caller-stack.ts'
 
 /** The name of the function that awaits the function of a transaction. */
 export const TRANSACTION_FRAME = 'runOptimisticTransaction'
 
-const FRAMES_MAX = 40
 /** Capturing a stack costs as much as a small call. Each attempt earns one capture for reads and one for writes. */
 const CAPTURES_MAX = 32
-
-interface CallerStack {
-  readonly stack?: unknown
-}
 
 export class BypassCheck {
   /** The number of attempts whose function is running. */
@@ -80,17 +76,6 @@ export class BypassCheck {
     if (typeof keys === 'string') return this.#tracked.has(keys)
     return [...this.#tracked.keys()].some((key) => isInRange(keys, key))
   }
-}
-
-/** The frames are formatted, which is the expensive part, only when `stack` is read. */
-function captureStack(): CallerStack {
-  const { stackTraceLimit } = Error
-  const holder = {}
-  // Unlike an assignment, this does not throw if `Error` is frozen.
-  Reflect.set(Error, 'stackTraceLimit', FRAMES_MAX)
-  Error.captureStackTrace(holder)
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
-  return holder
 }
 
 const isInTransaction = ({ stack }: CallerStack): boolean => String(stack).includes(TRANSACTION_FRAME)

@@ -16,6 +16,7 @@ import { argumentError } from '../errors/client-error.ts'
 import { addCommand, deleteCommand, deleteRangeCommand, putCommand, rangeOf, valueBytes } from '../options/commands.ts'
 import { jsonText, lossIn } from '../options/json-text.ts'
 import { checkScope } from '../options/scope-check.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 import type { Misuse } from '../errors/misuse.ts'
 import { hasUndefinedBound, revisionAsRead } from '../options/write-checks.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
@@ -205,20 +206,28 @@ export interface EntryComparison extends Comparison {
 
 /** Starts a comparison on one key, or on every key in a range (`{ prefix }` or `{ from, to }`). */
 export function when(keys: Key | RangeOptions): EntryComparison {
+  checkSurplus('when', arguments, 1)
   const range = isKey(keys) ? rangeOfKey(keyString(keys)) : comparedRange(keys)
-  const compare =
-    (target: 'version' | 'createRevision' | 'modRevision') =>
-    (operator: CompareOperator, operand: number): Compare => ({ range, operator, target, operand: natural(operand) })
+  const compare = (target: 'version' | 'createRevision' | 'modRevision') =>
+    function (operator: CompareOperator, operand: number): Compare {
+      checkSurplus('a comparison', arguments, 2)
+      return { range, operator, target, operand: natural(operand) }
+    }
   return {
     isUnchanged(entry) {
+      checkSurplus('isUnchanged', arguments, 1)
       if (!isKey(keys)) throw argumentError('BAD_PARAMETER', 'isUnchanged compares one key, not a range')
       return compare('modRevision')('=', revisionAsRead(keys, entry))
     },
     version: compare('version'),
     createRevision: compare('createRevision'),
     revision: compare('modRevision'),
-    value: (operator, operand) => ({ range, operator, target: 'value', operand: valueBytes(operand) }),
+    value(operator, operand) {
+      checkSurplus('a comparison', arguments, 2)
+      return { range, operator, target: 'value', operand: valueBytes(operand) }
+    },
     lease(operator, operand) {
+      checkSurplus('a comparison', arguments, 2)
       const lease = operand === undefined ? '' : leaseIdOf(operand)
       if (lease === undefined)
         throw argumentError('BAD_PARAMETER', 'a lease must be compared with a Lease, a lease ID or undefined')

@@ -15,6 +15,7 @@ import {
 import type { Entry } from '../entries/entry.ts'
 import { omitValues } from '../entries/placeholders.ts'
 import { argumentError } from '../errors/client-error.ts'
+import { warnOfMisuse } from '../errors/misuse.ts'
 import { ALLOWED, checkFunction, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 import { follow } from './change-feed.ts'
@@ -101,6 +102,9 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
   /** The changes of a listing or a transaction that has not arrived completely. */
   readonly #held = new Map<KeyString, HeldChange>()
   #revision = 0
+  #isLoaded = false
+  /** Whether the application has looked at the readiness or subscribed, and so knows that the copy starts empty. */
+  #expectsLoading = false
 
   constructor(core: ClientCore, prefix: Key, options: MirrorOptions) {
     boundString(prefix)
@@ -122,6 +126,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
 
   /** Resolves when the initial listing has been loaded. Rejects if loading fails. */
   get ready(): Promise<void> {
+    this.#expectsLoading = true
     return this.#supervisor.ready
   }
 
@@ -140,32 +145,35 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
 
   /** Whether the copy is loading, current or recovering from a failure. */
   get state(): RecoveryState {
+    this.#expectsLoading = true
     return this.#supervisor.state
   }
 
   /** The last revision that the mirror has applied completely. 0 until it is ready. */
   get revision(): number {
+    this.#expectsLoading = true
     return this.#revision
   }
 
   /** Number of entries. */
   get size(): number {
-    return this.#entries.size
+    return this.#read().size
   }
 
   /** Returns the local copy of an entry, by its full key including the prefix. */
   get(key: Key): Entry | undefined {
-    return this.#entries.get(keyString(key))
+    const name = keyString(key)
+    return this.#read().get(name)
   }
 
   /** Whether the local copy contains this full key. */
   has(key: Key): boolean {
-    return this.#entries.has(keyString(key))
+    return this.get(key) !== undefined
   }
 
   /** Yields `[key, entry]` pairs in key byte order. */
   *[Symbol.iterator](): Generator<readonly [Key, Entry], void> {
-    const keys = [...this.#entries.keys()].sort()
+    const keys = [...this.#read().keys()].sort()
     for (const key of keys) {
       const entry = this.#entries.get(key)
       if (entry !== undefined) yield [entry.key, entry]
@@ -193,6 +201,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
   onChange<_>(this: Unchecked, listener: MirrorListener): () => void
   onChange(listener: MirrorListener): () => void {
     checkFunction(listener, 'the listener')
+    this.#expectsLoading = true
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
@@ -217,6 +226,11 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
+  }
+
+  #read(): ReadonlyMap<KeyString, Entry> {
+    if (!this.#isLoaded && !this.#expectsLoading) warnOfMisuse('MIRROR_NOT_READY')
+    return this.#entries
   }
 
   async #run(core: ClientCore, prefix: Key, { waitForCluster, keysOnly }: MirrorOptions): Promise<void> {
@@ -256,6 +270,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
 
   /** Applies the held changes in one step, so that only listeners can see a part of a transaction. */
   #complete(revision: number): void {
+    this.#isLoaded = true
     const held = [...this.#held.values()]
     this.#held.clear()
     const last = held.pop()

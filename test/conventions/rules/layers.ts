@@ -49,7 +49,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['keys', 'cluster'],
     ['transactions', 'watches', 'history'],
     ['coordination', 'settings'],
-    ['open-core.ts'],
+    ['open-core.ts', 'parameter-counts.ts'],
     ['client.ts'],
     ['index.ts'],
     ['adapters'],
