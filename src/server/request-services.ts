@@ -14,6 +14,7 @@ import { collectDiagnostics } from './member-diagnostics.ts'
 import type { ProcessMemory } from './memory-limit.ts'
 import type { MetricsExporter } from './observability/metrics.ts'
 import type { Certificates } from './tls/certificates.ts'
+import { isUnsupportedUrl } from '../lib/url.ts'
 
 export interface RequestServices extends HttpServices {
   readonly budget: MemoryBudget
@@ -62,7 +63,8 @@ function metricsOf(
           requests: meter.counts,
           rejections: meter.rejections,
           batchItems: meter.batchItems,
-          backup: scheduler && backup && { ...scheduler.reached, everyMs: backup.everyMs },
+          backup: scheduler &&
+            backup && { ...scheduler.reached, everyMs: backup.everyMs, isUnsupportedUrl: isUnsupportedUrl(backup.to) },
           certificates: certificates?.expiries ?? [],
           cacheBytesMax,
           memoryLimitBytes: memory.limit.availableBytes(),

@@ -114,6 +114,10 @@ describe('backup', () => {
     for (const to of ['s3://b', 'C:/b', './gs://b']) expect(configWith({ 'backup-to': to }).warnings).toEqual([])
   })
 
+  it('doctor names such a node', async () => {
+    expect((await quorate('doctor')).stdout).toContain('note: --backup-to has an unsupported URL scheme on n1')
+  })
+
   it('never overwrites its key, and takes no backup for a key', async () => {
     // A random key can start like a compressed file.
     const key = Buffer.concat([Buffer.of(0x1f, 0x8b), randomBytes(30)])

@@ -19,6 +19,7 @@ export interface BackupMetrics {
   readonly isFailing: boolean
   /** Interval between base backups. */
   readonly everyMs: number
+  readonly isUnsupportedUrl: boolean
 }
 
 export interface CertificateMetrics {
@@ -244,6 +245,11 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
     name: 'quorate_backup_failing',
     help: 'Whether the last attempt of this node to write the scheduled backups failed.',
     read: ({ backup }) => one(backup && Number(backup.isFailing)),
+  },
+  {
+    name: 'quorate_backup_unsupported_url',
+    help: 'Whether --backup-to is a URL other than s3://, which this node uses as a local directory.',
+    read: ({ backup }) => one(backup && Number(backup.isUnsupportedUrl)),
   },
   {
     name: 'quorate_tls_certificate_expiry_timestamp_seconds',

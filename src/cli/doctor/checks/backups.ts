@@ -5,7 +5,7 @@ import { nameOf, note, problem, type DoctorCheck, type Finding, type NodeReport 
 export const backups: DoctorCheck = ({ nodes, answering, cluster, nowMs }) => {
   const conflict = answering.map(({ status }) => status?.backup?.conflict).find((found) => found !== undefined)
   if (conflict !== undefined) return [conflictFinding('the scheduled backups', conflict)]
-  const findings = findingsOf(answering, nowMs)
+  const findings = [...unsupportedUrlOf(answering), ...findingsOf(answering, nowMs)]
   return isAnyUnreachable(nodes, cluster) ? findings.map(downgradeToNote) : findings
 }
 
@@ -65,6 +65,18 @@ function findingsOf(nodes: readonly NodeReport[], nowMs: number): Finding[] {
     ...failureOf(
       failing,
       late.some(({ level }) => level === 'problem'),
+    ),
+  ]
+}
+
+function unsupportedUrlOf(nodes: readonly NodeReport[]): Finding[] {
+  const names = nodes.filter(({ samples }) => samples?.one('quorate_backup_unsupported_url') === 1).map(nameOf)
+  if (names.length === 0) return []
+  return [
+    note(
+      `--backup-to has an unsupported URL scheme on ${names.join(', ')}`,
+      'it is used as a local directory, so the backups do not leave the machine',
+      'set --backup-to to a directory or s3://BUCKET/PREFIX; --backup-endpoint selects an S3-compatible service',
     ),
   ]
 }
