@@ -11,6 +11,7 @@ import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { isPlaced, waitForStores } from '../stores/store-health.ts'
+import { recorded } from '../shared/outcome.ts'
 
 export interface NewMemberOptions extends CommonOptions {
   readonly host?: string
@@ -51,7 +52,7 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
     const before = await client.cluster({ signal })
     const tls = await memberTls(context, options, before)
     joinCommand(before, { name, host, lost: undefined }, tls) // Validate --host first.
-    await client.replaceMember(lostName, { by: name, signal })
+    await recorded(io, client.replaceMember(lostName, { by: name, signal }))
     // Fetch the status again: the leader has just probed the members, and the earlier status may predate the failure.
     const cluster = await client.cluster({ signal })
     // A reachable member with this name is the replacement, not the lost member.
