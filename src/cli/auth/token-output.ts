@@ -60,7 +60,11 @@ export async function deliverToken<T extends { readonly token: string | null }>(
     else file.keep(`${token}\n`)
   } catch (error) {
     const stderr = io.liveStderr ?? io.stderr
-    await warn({ stderr }, options, `the token was created but not saved (${messageOf(error)}); store it now: ${token}`)
+    const warning = `the token was created but not saved (${messageOf(error)}); store it now: ${token}`
+    // A script reads the token from one JSON document, which must therefore include any earlier warnings.
+    const messages = io.stderr.takeHeld?.() ?? []
+    if (messages.length === 0) await warn({ stderr }, options, warning)
+    else await write(stderr, `${JSON.stringify({ warning, messages })}\n`)
     return { created, exitCode: EXIT.outcomeUnknown }
   }
   if (file !== undefined && options.json === true)

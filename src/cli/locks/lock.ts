@@ -107,9 +107,8 @@ async function warnIfLikeSubcommand(
   options: LockCommandOptions,
 ): Promise<void> {
   if (words.length > 0 || !['list', 'ls', 'show', 'status', 'info', 'help'].includes(name)) return
-  const stderr = options.wait === undefined ? (io.liveStderr ?? io.stderr) : io.stderr
   const text = `${name} is not a subcommand, so this takes the ${what} named ${name}; GET /v1/locks lists those that are held`
-  await warnOfMistake({ stderr }, options, text)
+  await warnOfMistake(io, options, text)
 }
 
 /** Reports an interrupted wait as not applied, because the waiter's entry is removed or expires. */

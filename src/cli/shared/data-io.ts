@@ -26,6 +26,8 @@ export interface OutputStream {
   readonly file?: number
   /** Set if the stream holds its messages. It takes a message that would otherwise be written as a line of JSON. */
   readonly hold?: (message: JsonMessage) => void
+  /** Set with `hold`. Removes the messages that are held, and returns them. */
+  readonly takeHeld?: () => JsonMessage[]
   write(chunk: string | Uint8Array, done: (error?: Error | null) => void): boolean
   on(event: 'error', listener: (error: Error) => void): unknown
   off(event: 'error', listener: (error: Error) => void): unknown

@@ -8,6 +8,7 @@ export function withJsonStderr(io: DataIo, isJson: boolean): { readonly io: Data
   const held: (string | JsonMessage)[] = []
   const stderr: OutputStream = {
     hold: (message) => void held.push(message),
+    takeHeld: () => messagesOf(held.splice(0)),
     write(chunk, done) {
       held.push(chunk.toString())
       done()
@@ -32,8 +33,11 @@ export function withJsonStderr(io: DataIo, isJson: boolean): { readonly io: Data
 const textOf = (message: string | JsonMessage): string =>
   typeof message === 'string' ? message : `${JSON.stringify(message)}\n`
 
+const messagesOf = (held: readonly (string | JsonMessage)[]): JsonMessage[] =>
+  held.flatMap((message) => (typeof message === 'string' ? warningsOf(message) : [message]))
+
 function asOneDocument(held: readonly (string | JsonMessage)[]): string {
-  const messages = held.flatMap((message) => (typeof message === 'string' ? warningsOf(message) : [message]))
+  const messages = messagesOf(held)
   const at = messages.findLastIndex((message) => 'error' in message)
   const [last] = at === -1 ? [] : messages.splice(at, 1)
   return `${JSON.stringify({ ...last, ...(messages.length > 0 && { messages }) })}\n`
