@@ -1,10 +1,11 @@
 // `quorate get`: reads a key or lists a range. A single value is written to stdout unmodified, and its metadata to
 // stderr.
-import type { Entry, GetResult, Key, ReadOptions } from '../../client/index.ts'
+import type { Entry, GetResult, Key, PageOptions, ReadOptions } from '../../client/index.ts'
 import { localTime, resolvedText } from '../history/point-in-time.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { flagOf, keysOf, type GetCommandOptions } from '../shared/data-options.ts'
 import {
+  bytesJson,
   CommandFailure,
   entryJson,
   EXIT,
@@ -35,7 +36,7 @@ export const get = (io: DataIo, key: string | undefined, options: GetCommandOpti
 
 async function getOne(context: CommandContext, key: string, options: GetCommandOptions): Promise<number> {
   const { client, io, signal } = context
-  for (const name of ['limit', 'keysOnly', 'count', 'reverse'] as const) {
+  for (const name of ['limit', 'keysOnly', 'count', 'reverse', 'separator'] as const) {
     if (options[name] !== undefined) throw usageError(`${flagOf(name)} requires a range (--prefix, --from or --to)`)
   }
   const name = argumentBytes(key, options.key64, 'KEY')
@@ -91,6 +92,7 @@ async function getRange(context: CommandContext, options: GetCommandOptions): Pr
     else await write(io.stdout, `${count}\n`)
     return EXIT.ok
   }
+  if (options.separator !== undefined) return getLevel(context, range, options)
   const canScan = options.consistency !== 'stale' && LIST_ONLY_OPTIONS.every((name) => options[name] === undefined)
   // A scan is cheaper for client and server, but omits `ttlMs` after a reconnect, so --json cannot use it.
   const entries =
@@ -111,6 +113,31 @@ async function getRange(context: CommandContext, options: GetCommandOptions): Pr
     // Flush the entries that were read, even after a failure.
     if (text !== '') await write(io.stdout, text)
   }
+  return EXIT.ok
+}
+
+/** Prints the entries and prefixes of one level in key order. Both count towards --limit. */
+async function getLevel(
+  { client, io }: CommandContext,
+  range: PageOptions,
+  options: GetCommandOptions,
+): Promise<number> {
+  const { separator, keysOnly, reverse, json } = options
+  const entryLine = json === true ? jsonLine : prettyLine
+  const prefixLine = (prefix: Buffer): string =>
+    `${json === true ? JSON.stringify(bytesJson('prefix', prefix)) : displayBytes(prefix)}\n`
+  let left = options.limit ?? Infinity
+  let cursor: string | undefined
+  do {
+    const page = await client.page({ ...range, separator, keysOnly, reverse, cursor, limit: Math.min(left, PAGE_SIZE) })
+    const lines = [
+      ...page.entries.map((entry) => ({ key: Buffer.from(entry.key), text: entryLine(entry, keysOnly === true) })),
+      ...page.prefixes.map((prefix) => Buffer.from(prefix)).map((key) => ({ key, text: prefixLine(key) })),
+    ].sort((a, b) => (reverse === true ? b.key.compare(a.key) : a.key.compare(b.key)))
+    if (!(await write(io.stdout, lines.map(({ text }) => text).join('')))) break
+    left -= lines.length
+    cursor = page.cursor
+  } while (cursor !== undefined && left > 0)
   return EXIT.ok
 }
 

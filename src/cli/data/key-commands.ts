@@ -48,6 +48,7 @@ Examples:
   quorate get config/app --json                    value and revisions as one JSON object
   quorate get --prefix config/                     one line per key: key, tab, value
   quorate get --prefix config/ --count
+  quorate get --prefix config/ --separator /       one level; a prefix has no value, or is {"prefix":…} with --json
   quorate get greeting --consistency stale         read the local state of one node, which may be outdated
   quorate get config/app --at '2 hours ago'        the value at that time
 
@@ -173,6 +174,11 @@ export function registerGet(program: Command, io: DataIo): void {
     .option('--keys-only', 'ranges: print only the keys')
     .option('--count', 'ranges: print only the number of keys')
     .option('--reverse', 'ranges: list in descending order')
+    .addOption(
+      new Option('--separator <TEXT>', 'ranges: list one level, and group deeper keys into prefixes').conflicts(
+        'count',
+      ),
+    )
     .option('--meta', 'also print the revisions, content type and size to stderr')
   withKeyOptions(withRangeOptions(command))
     .addHelpText('after', GET_HELP)

@@ -65,6 +65,7 @@ export interface GetCommandOptions extends KeyOptions, RangeCommandOptions {
   readonly keysOnly?: true
   readonly count?: true
   readonly reverse?: true
+  readonly separator?: string
   readonly consistency?: 'linearizable' | 'stale'
   readonly maxStale?: number
   readonly minRevision?: number
