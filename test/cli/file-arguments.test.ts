@@ -66,7 +66,7 @@ it.each([
 
 it('a warning about a certificate does not precede the error under --json', async () => {
   const { flags } = await start()
-  const args = ['get', 'none', ...flags, '--ca', fileWith(authority.cert + own.key)]
+  const args = ['get', 'none', ...flags.with(flags.indexOf('--ca') + 1, fileWith(authority.cert + own.key))]
   const [text, json] = [quorate(args), quorate([...args, '--json'])]
   expect([await text.exitCode, await json.exitCode]).toEqual([3, 3])
   expect(text.output()).toContain('QuorateWarning')

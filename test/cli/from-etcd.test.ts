@@ -39,8 +39,9 @@ const compact = async () => {
 }
 
 function imported(prefix, args = [], options = {}, port = source.port) {
-  const into = ['--endpoints', `http://127.0.0.1:${target.port}`]
-  return run(['import', '--from-etcd', `127.0.0.1:${port}`, '--prefix', prefix, ...into, ...args], options)
+  const from = args.includes('--from-etcd') ? [] : ['--from-etcd', `127.0.0.1:${port}`]
+  const into = args.includes('--endpoints') ? [] : ['--endpoints', `http://127.0.0.1:${target.port}`]
+  return run(['import', ...from, '--prefix', prefix, ...into, ...args], options)
 }
 const once = async (prefix, ...args) => {
   const { stdout, stderr, exitCode } = await imported(prefix, ['--no-follow', ...args])
