@@ -46,6 +46,14 @@ async function keysOf(items) {
   return keys.sort((a, b) => a.localeCompare(b))
 }
 
+function intercept(exchange) {
+  const send = Reflect.get(Attempt.prototype, 'send')
+  const spy = vi.spyOn(Attempt.prototype, 'send').mockImplementation(function (request) {
+    return exchange(request, send.bind(this))
+  })
+  onTestFinished(() => spy.mockRestore())
+}
+
 const PREFIX = { prefix: 'p/' }
 
 test.each([
@@ -81,11 +89,13 @@ test('mirrors and settings load the last page', async () => {
 })
 
 test('leases returns each lease once', async () => {
-  const length = 2 * WIRE_LIMITS.pageEntriesDefault + 1
-  const leases = await Promise.all(Array.from({ length }, () => client.lease({ ttlMs: 600_000 })))
-  expect((await client.leases()).map(({ id }) => id)).toEqual(
-    leases.map(({ id }) => id).sort((a, b) => a.localeCompare(b)),
+  const leases = await Promise.all(Array.from({ length: 5 }, () => client.lease({ ttlMs: 600_000 })))
+  // Nodes of this release return pages only on request.
+  intercept((request, send) =>
+    send(request.path === '/v1/leases' ? { ...request, query: ['limit=2', ...request.query] } : request),
   )
+  const ids = leases.map(({ id }) => id).sort((a, b) => a.localeCompare(b))
+  expect((await client.leases()).map(({ id }) => id)).toEqual(ids)
 })
 
 test.each([
@@ -112,9 +122,8 @@ test.each(['del --prefix q/ --batches', 'revert q/ --to SINCE --yes --json', 'im
 
 /** A node ends a page of the history early, even without a change, if it has searched too many changes of other keys. */
 function withEmptyFirstPages() {
-  const send = Reflect.get(Attempt.prototype, 'send')
-  const spy = vi.spyOn(Attempt.prototype, 'send').mockImplementation(async function (request) {
-    const response = await send.call(this, {
+  intercept(async (request, send) => {
+    const response = await send({
       ...request,
       query: request.query.filter((part) => part !== 'cursor=next'),
     })
@@ -122,7 +131,6 @@ function withEmptyFirstPages() {
     const page = { ...JSON.parse(response.body.toString()), changes: [], more: true, cursor: 'next' }
     return { ...response, body: Buffer.from(JSON.stringify(page)) }
   })
-  onTestFinished(() => spy.mockRestore())
 }
 
 test('history continues after an empty page', async () => {

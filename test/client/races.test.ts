@@ -224,8 +224,12 @@ describe.each([
       let claimed
       const hold = await race(
         async () =>
-          (await Promise.all([acquire({ signal: stop.signal }), cluster.advance('2s').then(() => stop.abort())]))[0],
-        async () => (claimed = await replaceWaiting(silent, '')),
+          (await Promise.all([acquire({ signal: stop.signal }), cluster.advance('20s').then(() => stop.abort())]))[0],
+        async () => {
+          // Otherwise the watch would report the claim before the write is sent.
+          cluster.silence(client)
+          claimed = await replaceWaiting(silent, '')
+        },
       )
       await hold.release?.()
       return { holders: Number(claimed !== undefined) + Number(!(hold instanceof Error)) }
