@@ -4,6 +4,7 @@ import type { Bug } from '../bug.ts'
 const CLIENT_RACES = 'test/client/races.test.ts'
 const CLI_RACES = 'test/cli/races.test.ts'
 const PAGES = 'test/client/many-pages.test.ts'
+const MAPREDUCE = 'test/mapreduce/races.test.ts'
 const FROM_ETCD = 'test/cli/from-etcd.test.ts'
 
 type Row = readonly [id: string, what: string, find: string, replace: string, narrowedTo: string]
@@ -193,5 +194,26 @@ export const CONDITION_BUGS: readonly Bug[] = [
     'while (position.cursor !== undefined)',
     'while (false)',
     'mirrors',
+  ]),
+  bugsIn('mapreduce/master', MAPREDUCE, [
+    'C18',
+    'a master forgets an output that was just made again',
+    ".revision('=', done.revision)",
+    '.exists',
+    'forgets',
+  ]),
+  bugsIn('mapreduce/reports', MAPREDUCE, [
+    'C19',
+    'a worker reports for an earlier assignment',
+    ".revision('=', attempt.given.revision)",
+    '.exists',
+    'report',
+  ]),
+  bugsIn('mapreduce/submit', MAPREDUCE, [
+    'C20',
+    'a job starts after its preparation has expired',
+    'ifExists: true',
+    '',
+    'preparation',
   ]),
 ].flat()
