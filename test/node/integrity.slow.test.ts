@@ -37,12 +37,12 @@ async function startedAgain(name) {
 
 const isReady = (name) => cluster.node(name).readiness().ok
 
-describe('a state that works, but whose files are damaged', () => {
-  const damage = (name) =>
-    Object.defineProperty(cluster.states.get(name)!.current, 'damage', {
-      value: new StateCorruptionError(name, 'a bit flipped'),
-    })
+const damage = (name) =>
+  Object.defineProperty(cluster.states.get(name)!.current, 'damage', {
+    value: new StateCorruptionError(name, 'a bit flipped'),
+  })
 
+describe('a state that works, but whose files are damaged', () => {
   it.each(['leader', 'follower'])('is replaced on a %s', async (role) => {
     cluster = await MemoryCluster.started(3)
     await cluster.mustPut('n1', 'a', '1')
