@@ -5,9 +5,9 @@ import { FIGURES, type SoakFigure, type SoakSeries } from './recording.ts'
 
 /** "Disk size" allows a node 384 MiB of state, 128 MiB of log and its ballast. Two weeks of backups need less. */
 const CEILINGS: Readonly<Record<SoakSeries['kind'], Partial<Record<SoakFigure, number>>>> = {
-  node: { live: 64, private: 200, descriptors: 200, disk: 576 },
+  node: { live: 64, descriptors: 200, disk: 576 },
   backups: { live: 32, private: 100, descriptors: 50, disk: 576 },
-  service: { live: 64, private: 200, descriptors: 100 },
+  service: { live: 64, descriptors: 100 },
 }
 
 /** The growth from the third quarter of a run to the last one, if all windows and caches are full. */
@@ -22,8 +22,8 @@ export const valuesOf = ({ samples }: SoakSeries, figure: SoakFigure, quarter?: 
     .filter(({ step }) => quarter === undefined || Math.ceil((4 * step) / STEPS) === quarter)
     .flatMap((sample) => sample[figure] ?? [])
 
-export function exceededCeilings(series: SoakSeries): string[] {
-  return Object.entries(CEILINGS[series.kind]).flatMap(([figure, bound]) => {
+export function exceededCeilings(series: SoakSeries, { privateMiBMax }: Pace): string[] {
+  return Object.entries({ private: privateMiBMax, ...CEILINGS[series.kind] }).flatMap(([figure, bound]) => {
     const peak = Math.max(...valuesOf(series, figure as SoakFigure))
     return peak > bound
       ? `${series.name}: ${FIGURES[figure as SoakFigure]} reached ${peak.toFixed(1)}; the bound is ${bound}`
@@ -31,7 +31,7 @@ export function exceededCeilings(series: SoakSeries): string[] {
   })
 }
 
-export function continuedGrowth(series: SoakSeries, { fillsLimits }: Pick<Pace, 'fillsLimits'>): string[] {
+export function continuedGrowth(series: SoakSeries, { fillsLimits }: Pace): string[] {
   const problems: string[] = []
   const compare = (what: string, before: number[], after: number[], boundOf: (before: number) => number): void => {
     if (before.length > 0 && after.length > 0 && median(after) > boundOf(median(before)))
@@ -49,6 +49,8 @@ export function continuedGrowth(series: SoakSeries, { fillsLimits }: Pick<Pace, 
       (before) => before + GROWTH_MAX[figure],
     )
   }
+  // Backups follow the clock, so their CPU time per step only shows how long a step took.
+  if (series.kind === 'backups') return problems
   const cpuPerStep = (quarter: number): number[] =>
     valuesOf(series, 'cpu', quarter).flatMap((total, at, all) => (at === 0 ? [] : total - all[at - 1]!))
   compare(

@@ -109,7 +109,7 @@ async function run(bin: string, clientModule: string, etcd3Module: string): Prom
     if (leaders.length !== 1) note(`${leaders.length} services are the leader`)
     for (const one of processesOf(cluster)) await recording.sample(step, one)
     for (const { name, program } of services) await recording.sample(step, { name, kind: 'service', pid: program.pid })
-    problems.push(...recording.series.flatMap(exceededCeilings))
+    problems.push(...recording.series.flatMap((series) => exceededCeilings(series, pace)))
     if (problems.length > 0) return
     save()
     if (step === 1 || step % 5 === 0)

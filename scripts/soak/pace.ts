@@ -10,6 +10,8 @@ export interface Pace {
   readonly roundMs: number
   readonly nodeFlags: readonly string[]
   readonly cacheMiB: number
+  /** The bound on private memory, most of which is garbage at the fast pace. */
+  readonly privateMiBMax: number
   /** Whether the cache, the history and the retention of logs and backups are full after half of the steps. */
   readonly fillsLimits: boolean
 }
@@ -20,7 +22,14 @@ const ROUND_MS = 3_000
 export function realPace(minutes: number): Pace {
   const stepMs = (minutes * 60_000) / STEPS
   const roundsPerStep = Math.ceil(stepMs / ROUND_MS)
-  return { roundsPerStep, roundMs: stepMs / roundsPerStep, nodeFlags: [], cacheMiB: 128, fillsLimits: false }
+  return {
+    roundsPerStep,
+    roundMs: stepMs / roundsPerStep,
+    nodeFlags: [],
+    cacheMiB: 128,
+    privateMiBMax: 200,
+    fillsLimits: false,
+  }
 }
 
 /** The log in memory and the window of events keep their real sizes, and take about 15,000 writes to fill. */
@@ -38,5 +47,6 @@ export const FAST_PACE: Pace = {
     '--scrub-interval=1m',
   ],
   cacheMiB: 1,
+  privateMiBMax: 300,
   fillsLimits: true,
 }

@@ -14,7 +14,7 @@ function problemsOf(figures, pace = FAST_PACE) {
     ...figures(at),
   }))
   const series = { name: 'n1', kind: 'node', samples }
-  return [...exceededCeilings(series), ...continuedGrowth(series, pace)]
+  return [...exceededCeilings(series, pace), ...continuedGrowth(series, pace)]
 }
 
 it('accepts garbage, and windows that fill', () => {
@@ -26,7 +26,7 @@ it.each([
   [/Live memory .* keeps growing/, (at) => ({ live: 30 + at / 10 })],
   [/Descriptors keeps growing/, (at) => ({ descriptors: 50 + at })],
   [/CPU time .* keeps growing/, (at) => ({ cpu: at ** 3 })],
-  [/Private memory .* reached 239/, (at) => ({ private: 120 + at })],
+  [/Private memory .* reached 319/, (at) => ({ private: 200 + at })],
   [/Disk space .* reached/, (at) => ({ disk: 10 * at })],
 ])('reports %s', (problem, figures) => {
   expect(problemsOf(figures)).toEqual([expect.stringMatching(problem)])
