@@ -168,7 +168,8 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
 
   /** Whether the local copy contains this full key. */
   has(key: Key): boolean {
-    return this.get(key) !== undefined
+    const name = keyString(key)
+    return this.#read().has(name)
   }
 
   /** Yields `[key, entry]` pairs in key byte order. */
