@@ -10,8 +10,11 @@ const CEILINGS: Readonly<Record<SoakSeries['kind'], Partial<Record<SoakFigure, n
   service: { live: 64, descriptors: 100 },
 }
 
-/** The growth from the third quarter of a run to the last one, if all windows and caches are full. */
-const GROWTH_MAX = { live: 1.5, descriptors: 8 } as const
+/**
+ * The growth from the third quarter of a run to the last one, if all windows and caches are full. The index of the log
+ * grows by 140 bytes for each entry until a whole file is removed, which can add 1.4 MiB in a quarter.
+ */
+const GROWTH_MAX = { live: 2.5, descriptors: 8 } as const
 /** Other work on the machine can double the CPU time of a step. */
 const CPU_FACTOR_MAX = 3
 /** The kernel counts CPU time in steps of 10 ms. */
