@@ -120,7 +120,7 @@ test.each(['del --prefix q/ --batches', 'revert q/ --to SINCE --yes --json', 'im
   },
 )
 
-/** A node ends a page of the history early, even without a change, if it has searched too many changes of other keys. */
+/** A node ends a page of the history early, even without a change, after searching too many changes of other keys. */
 function withEmptyFirstPages() {
   intercept(async (request, send) => {
     const response = await send({

@@ -181,7 +181,7 @@ test.each([
   expect(outcomes).toEqual([['PRECONDITION_FAILED', { service: 'rival' }]])
 })
 
-/** Does what a waiter does to claim its turn or to pass over another. Resolves with the key, if it was still waiting. */
+/** Does what a waiter does to claim its turn or pass over another. Resolves with the key, if it was still waiting. */
 async function replaceWaiting(prefix, value) {
   const [entry] = (await rival.page({ prefix })).entries
   if (entry?.text().startsWith('waiting') !== true) return undefined

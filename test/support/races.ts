@@ -10,7 +10,7 @@ type Race = (act: () => Promise<unknown>, rival: () => Promise<unknown>) => Prom
 const REQUESTS_MAX = 50
 
 /**
- * Runs `scenario` once for each request of `act`. The scenario prepares its keys, calls `race`, and returns what it then
+ * Runs `scenario` once for each request of `act`. The scenario prepares its keys, calls `race`, and returns what it
  * observes. Resolves with the distinct observations, starting with the one in which the rival is first.
  */
 export async function outcomesOfRace(scenario: (race: Race) => Promise<unknown>): Promise<unknown[]> {

@@ -2,7 +2,7 @@
 // tell that from a restore. It therefore follows any store that serves it, with a warning, and avoids one that rejects
 // its token.
 //
-// If some endpoints reject the token and the others are down, either the client's cluster is restarting or a restore has
+// If some endpoints reject the token and the rest are down, either the client's cluster is restarting or a restore has
 // revoked the token. Only time tells them apart, so calls report an outage at first, and later the rejection.
 import { formatStoreIdentity, isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
 import { ClientError } from '../errors/client-error.ts'
