@@ -94,3 +94,12 @@ it('a transfer has an unknown outcome if the leader steps down without knowing i
   cluster.isolate(leader!)
   await expect(cluster.settled(transfer)).rejects.toMatchObject({ code: 'CONFLICT', outcome: 'unknown' })
 })
+
+it('a distrust request has an unknown outcome only if it was sent', async () => {
+  const names = [cluster.followers[0]!]
+  cluster.suspend(names[0]!)
+  await expect(order({ action: 'distrust', names })).rejects.toMatchObject({ outcome: 'unknown' })
+  cluster.crash(names[0]!)
+  await cluster.advance(TICK_MS)
+  await expect(order({ action: 'distrust', names })).rejects.toMatchObject({ outcome: 'not-applied' })
+})
