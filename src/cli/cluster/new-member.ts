@@ -50,7 +50,9 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
     const { client, signal } = context
     const { host, by: name = lostName } = options
     const before = await client.cluster({ signal })
-    const tls = await memberTls(context, options, before)
+    // This status may still show the lost member as reachable.
+    const survivors = before.members.filter((member) => member.name !== lostName)
+    const tls = await memberTls(context, options, { ...before, members: survivors })
     joinCommand(before, { name, host, lost: undefined }, tls) // Validate --host first.
     await recorded(io, client.replaceMember(lostName, { by: name, signal }))
     // Fetch the status again: the leader has just probed the members, and the earlier status may predate the failure.
