@@ -39,13 +39,13 @@ export const leadershipLost = (): QuorateError =>
 export const unauthenticated = (): QuorateError =>
   new QuorateError(
     'UNAUTHENTICATED',
-    'A valid token is required: send the header "Authorization: Bearer TOKEN", or pass --token-file to the CLI. An administrator can create one with quorate auth token.',
+    'A valid token is required: send the header "Authorization: Bearer TOKEN", or pass --token-file to the CLI. An administrator can create one with quorate auth token ACCOUNT.',
   )
 
 export const invalidToken = (): QuorateError =>
   new QuorateError(
     'UNAUTHENTICATED',
-    'The token is not valid: it may have expired or been revoked, or belong to another store or cluster. An administrator can create a new one with quorate auth token.',
+    'The token is not valid: it may have expired or been revoked, or belong to another store or cluster. An administrator can create a new one with quorate auth token ACCOUNT.',
   )
 
 export const awaitingAdministrator = (): QuorateError =>

@@ -148,8 +148,15 @@ it.each([
   expect(stderr).toMatch(new RegExp(`^warning: ${flag} has no effect .*\n$`))
 })
 
-it.each(['revert a/ --json --to r1 --note -y', 'lock a --json --owner -- true'])('warns in JSON: %s', async (line) => {
-  expect(JSON.parse((await parse(line)).stderr).warning).toContain('was taken as the value')
+it.each(['revert a/ --json --to r1 --note -y', 'lock a --json --owner -- true', 'import a --json --note --dryrun'])(
+  'warns in JSON: %s',
+  async (line) => {
+    expect(JSON.parse((await parse(line)).stderr).warning).toContain('was taken as the value')
+  },
+)
+
+it('warns that a TTL of 6M means minutes', async () => {
+  expect((await parse('auth token shop --ttl 6M')).stderr).toContain('--ttl is 6M, which means minutes')
 })
 
 it('never warns about correct use, defaults or variables', async () => {

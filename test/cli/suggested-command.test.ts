@@ -28,6 +28,12 @@ test.each([
   ['quorate doctor --store users; or', `quorate doctor --store users ${AT}; or`],
   ['quorate backup DIRECTORY --all-stores from cron', `quorate backup DIRECTORY --all-stores ${AT} from cron`],
   ['quorate backup verify SOURCE', 'quorate backup verify SOURCE --store orders'],
+  ...['no key "run quorate status now"', "my quorate export 2: ENOENT, open 'my quorate export 2'"].map((text) => [
+    text,
+    text,
+  ]),
+  ["the node's quorate status isn't quoted", `the node's quorate status ${SAME} isn't quoted`],
+  ['Use quorate auth role ROLE, which', `Use quorate auth role ROLE ${SAME}, which`],
   ['see quorate restore --help', 'see quorate restore --help'],
   ['there is no key "quorate status"', 'there is no key "quorate status"'],
 ])('completes the message: %s', (message, expected) => {

@@ -236,7 +236,7 @@ function parseRestoreTarget({ at, revision, acceptLoss }: RestoreTargetOptions):
     throw new CommandFailure(
       'BAD_TIME',
       EXIT.usage,
-      `--at must be a time such as ${timeText(Date.now())}, with the year, not ${at}`,
+      `--at must be a time such as ${timeText(Date.now())}, with the year and with UTC or an offset such as +09:00 as its zone, not ${at}`,
     )
   // A time in the future indicates a wrong clock, and the restore could then include writes that it should omit.
   if (goal.atMs !== undefined && goal.atMs > Date.now() + CLOCK_SKEW_MS_MAX)

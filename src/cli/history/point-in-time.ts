@@ -21,7 +21,7 @@ const DATE =
   /^(?:(?<first>\d\d?)\.?\s+(?<name>[a-z]{3,9})|(?<other>[a-z]{3,9})\s+(?<last>\d\d?),?)(?:\s+(?<year>\d{4}))?$/
 
 const PROBLEM =
-  "It must be a time such as 10:30, yesterday, '2 hours ago', 'friday 17:00' or 2026-12-18, or a revision such as r812. A time with a zone needs a full date, with the year."
+  "It must be a time such as 10:30, yesterday, '2 hours ago', 'friday 17:00' or 2026-12-18, or a revision such as r812. A time with a zone needs a full date, with the year. Write a zone as UTC or as an offset such as +09:00."
 
 /** The argument parser for commander. */
 export function pointInTimeArgument(text: string): PointInTimeArgument {

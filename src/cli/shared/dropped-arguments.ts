@@ -4,6 +4,7 @@
 import type { EventEmitter } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import type { Command, Option } from 'commander'
+import { monthsWarning } from '../../lib/duration.ts'
 import type { DataIo } from './data-io.ts'
 import { ignoredArguments, removalError } from './ignored-arguments.ts'
 import { warnOfMistake } from './output.ts'
@@ -46,6 +47,8 @@ function observe(command: Command, argv: readonly string[]): void {
       // The values are not shown, because they may be secrets.
       if (before !== undefined && before.typed !== typed && !retains(value, before.value))
         warnings.add(`${option.long} was given more than once, and only its last value is used`)
+      const months = option.long === '--ttl' ? monthsWarning(String(text)) : undefined
+      if (months !== undefined) warnings.add(`--ttl ${months}`)
       previous.set(name, { typed, value })
     })
   }
@@ -69,9 +72,10 @@ function isSeparate({ options }: Command, option: Option, text: string, argv: re
 /** With an unset variable, `--note $COMMIT --dry-run` would make --dry-run the note. */
 function checkValue(command: Command, { long }: Option, text: string, warnings: Set<string>): void {
   const [flag] = text.split('=')
-  const remedy = `If that is the intended value, write ${long}=${flag}`
+  const remedy = `If that is the intended value, write ${long}=${flag}${flag === text ? '' : '=VALUE'}`
   if (flag === '--help' || command.options.some((option) => option.long === flag))
     command.error(`error: ${long} needs a value, but is followed by the flag ${flag}, so nothing was done. ${remedy}`)
-  if (text === '--' || command.options.some(({ short }) => short === text))
+  // A misspelled flag, such as --dryrun, is not among the options.
+  if (/^--(?:[a-z][a-z-]*)?$/.test(text) || command.options.some(({ short }) => short === text))
     warnings.add(`${text} was taken as the value of ${long}. ${remedy}`)
 }

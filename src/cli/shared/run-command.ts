@@ -113,7 +113,9 @@ export async function runCommand(
     const failure = asOutputFailure(io, error)
     if (!(failure instanceof ClientError) && !(failure instanceof CommandFailure)) throw failure
     if (options.json !== true) failure.message = withTokenAdvice(failure.message, options)
-    failure.message = withConnection(options, failure.message)
+    // The remedy for a rejected token needs another one.
+    const isRejected = failure.code === 'UNAUTHENTICATED' || failure.code === 'PERMISSION_DENIED'
+    failure.message = withConnection(isRejected ? { ...options, tokenFile: 'FILE' } : options, failure.message)
     const advice = failure instanceof ClientError ? adviceFor(failure, options, hints) : failure.hint
     await reportError(io, failure, options.json === true, advice)
     exitCode = failure instanceof ClientError ? exitCodeOf(failure) : failure.exitCode

@@ -51,23 +51,26 @@ const OPERAND = String.raw` [\w.@-]*[\w@-]`
 const WITHOUT_OPERAND =
   'status|export|doctor|top|restore|purge|store list|member (?:list|cancel)|auth (?:init|list|rescue)|upgrade (?:status|finish)'
 const WITH_OPERAND =
-  'get|compact|transfer-leader|backup(?: list| verify)?|store (?:adopt|create)|auth (?:mode|revoke|token)|' +
+  'get|compact|transfer-leader|backup(?: list| verify)?|store (?:adopt|create)|auth (?:mode|revoke|role|token)|' +
   'member (?:add|replace|remove|promote|demote|distrust)'
 const COMMAND = new RegExp(
-  `(?<!")quorate ((?:${WITHOUT_OPERAND}|(?:${WITH_OPERAND})${OPERAND}|store move(?:${OPERAND}){3})` +
+  `(?<![\\w/-])quorate ((?:${WITHOUT_OPERAND}|(?:${WITH_OPERAND})${OPERAND}|store move(?:${OPERAND}){3})` +
     `(?: --(?:by|without|output)${OPERAND}| --(?!store )[a-z-]+)*)(?: --store(${OPERAND}))?`,
   'g',
 )
 
 /**
  * Applies {@link suggestedCommand} to each command in a message whose author does not know the connection, such as a
- * node or a check of `doctor`. Such a command needs all its operands, and any --store comes last. One in double quotes
- * is left unchanged, because messages quote keys that way.
+ * node or a check of `doctor`. Such a command needs all its operands, and any --store comes last. Text that the
+ * message quotes is left unchanged wherever it occurs, because it is a key or a file name.
  */
-export const withConnection = (current: ConnectionFlags, message: string): string =>
-  message.replace(COMMAND, (text, words: string, store: string | undefined) =>
-    words.endsWith('--help') ? text : suggestedCommand(current, words.split(' '), store?.trim()),
-  )
+export function withConnection(current: ConnectionFlags, message: string): string {
+  const quoted = message.match(/"(?:[^"\\]|\\.)*"|\B'[^']*'\B/g) ?? []
+  return message.replace(COMMAND, (text, words: string, store: string | undefined) => {
+    const isKept = words.endsWith('--help') || quoted.some((name) => name.includes(text))
+    return isKept ? text : suggestedCommand(current, words.split(' '), store?.trim())
+  })
+}
 
 /** Uses base64url if the text would be printed with escapes, or be taken for a flag. */
 export function prefixWords(prefix: Buffer): string[] {

@@ -193,5 +193,5 @@ export class ServerClient extends GuardedClient {
 const denied = (account: string, permission: RequiredPermission): QuorateError =>
   new QuorateError(
     'PERMISSION_DENIED',
-    `The account ${account} has no permission to ${describePermission(permission)}. Use quorate auth role, which replaces all permissions of a role; quorate auth list shows those to keep.`,
+    `The account ${account} has no permission to ${describePermission(permission)}. Use quorate auth role ROLE, which replaces all permissions of a role; quorate auth list shows those to keep.`,
   )
