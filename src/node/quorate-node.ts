@@ -47,7 +47,6 @@ export type { NodeOptions, NodePorts } from './node-options.ts'
 const TRANSFER_MESSAGES: Readonly<Record<LeaderFault, string>> = {
   'low-space': 'free disk space is below the reserve: transferring leadership to a member with more space',
   'stalled-state': 'this node is stalled: transferring leadership to a member that makes progress',
-  'damaged-state': 'the state of this node is damaged: transferring leadership, so that it can be replaced',
 }
 
 export class QuorateNode implements facade.NodeOperations {
@@ -147,7 +146,6 @@ export class QuorateNode implements facade.NodeOperations {
       transport,
       space: this.#space,
       health: this.#health,
-      isStateDamaged: () => ports.states.current.damage !== undefined,
       onOffered: (to, fault) => {
         logger.info({ to: this.#roster.nameOf(to) }, TRANSFER_MESSAGES[fault])
         this.#driver.requestTurn()

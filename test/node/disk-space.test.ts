@@ -199,7 +199,6 @@ class Bench {
     autoLeave: false,
   }
   readonly handover = new AutomaticTransfer(this.clock, {
-    isStateDamaged: () => false,
     raft: this,
     transport: { control: () => Promise.resolve({ isProgressing: true }) },
     space: this.space,

@@ -54,19 +54,33 @@ describe('a state that works, but whose files are damaged', () => {
     expect(await cluster.mustGet(name, 'a')).toBe('1')
   })
 
-  it.each([1, 2, 3, 5])('is kept by one member if all %i have one', async (size) => {
+  it.each([1, 2, 3, 5])('is kept if all %i have one, even if only some have noticed', async (size) => {
     cluster = await MemoryCluster.started(size)
     await cluster.mustPut('n1', 'a', '1')
-    const names = [...cluster.nodes.keys()]
-    for (const name of names) damage(name)
-    await cluster.advance(30_000)
-    const kept = names.filter((name) => !cluster.failures.has(name))
-    expect(kept).toHaveLength(1)
-    expect(cluster.node(kept[0]!).faults()).toMatchObject([{ kind: 'damaged-state' }])
-    for (const name of names) if (name !== kept[0]) await startedAgain(name)
-    await cluster.until(() => isReady(kept[0]))
-    expect(await cluster.mustGet(kept[0]!, 'a')).toBe('1')
+    const { leader } = cluster
+    for (const { current } of cluster.states.values()) current.checkFiles = async () => false
+    for (const name of [leader, ...cluster.followers.slice(1)]) damage(name)
+    await cluster.advance(25_000)
+    expect([cluster.leader, cluster.failures.size]).toEqual([leader, 0])
+    expect(cluster.node(leader).faults()).toMatchObject([{ kind: 'damaged-state' }])
   })
+
+  it.each(['leader', 'follower'])(
+    'is kept by a %s while the majority needs it, and an intact member leads',
+    async (role) => {
+      cluster = await MemoryCluster.started(3)
+      await cluster.mustPut('n1', 'a', '1')
+      const [down, follower] = cluster.followers
+      const [name, intact] = role === 'leader' ? [cluster.leader, follower] : [follower, cluster.leader]
+      cluster.crash(down)
+      damage(name)
+      await cluster.advance(25_000)
+      expect([cluster.leader, cluster.failures.size]).toEqual([intact, 0])
+      await cluster.start(down)
+      await cluster.advance(21_000)
+      expect(cluster.failures.has(name)).toBe(true)
+    },
+  )
 })
 
 describe('the consistency check', () => {

@@ -1,8 +1,7 @@
-// Transfers leadership away from a leader whose own fault would affect the whole cluster:
+// Transfers leadership away from a leader whose own fault would stop the writes of the whole cluster:
 //
 // - It is low on disk space. The leader's free space determines whether writes are accepted.
 // - Its state has stalled. Nothing expires, and writes are rejected once too many entries wait to be applied.
-// - Its state is damaged and cannot be copied. No member can join or be repaired.
 //
 // The leader first asks the other voters whether they make progress, and remains leader unless one of them can do
 // better. A fault that affects every node therefore causes no transfer. The Raft core handles a stalled log itself
@@ -28,7 +27,7 @@ const RETRY_MS = 10_000
 const ASK_EVERY_MS = 500
 const ASK_TIMEOUT_MS = 2_000
 
-export type LeaderFault = 'low-space' | 'stalled-state' | 'damaged-state'
+export type LeaderFault = 'low-space' | 'stalled-state'
 
 export interface AutomaticTransferPort {
   readonly raft: Pick<RaftNode, 'isLeader' | 'term' | 'isTransferring' | 'status' | 'confState' | 'transferLeadership'>
@@ -36,7 +35,6 @@ export interface AutomaticTransferPort {
   readonly space: { readonly level: SpaceLevel; readonly sinceMs: number }
   readonly health: { readonly isStateStalled: boolean }
   readonly driver: { readonly isActive: boolean }
-  isStateDamaged(): boolean
   /** Called when a transfer to this member has started. */
   onOffered(to: NodeId, fault: LeaderFault): void
 }
@@ -87,19 +85,13 @@ export class AutomaticTransfer {
     if (to === undefined || raft.transferLeadership(to).kind === 'dropped') return
     period.lastTarget = to
     period.retryAtMs = this.#clock.now() + RETRY_MS
-    this.#port.onOffered(to, this.#fault!)
-  }
-
-  get #fault(): LeaderFault | undefined {
-    if (this.#port.health.isStateStalled) return 'stalled-state'
-    if (this.#port.space.level !== 'enough') return 'low-space'
-    return this.#port.isStateDamaged() ? 'damaged-state' : undefined
+    this.#port.onOffered(to, this.#port.health.isStateStalled ? 'stalled-state' : 'low-space')
   }
 
   #updatePeriod(): FaultPeriod | undefined {
-    const { raft, space, driver } = this.#port
+    const { raft, space, health, driver } = this.#port
     const isLow = space.level !== 'enough'
-    if (!driver.isActive || !raft.isLeader || this.#fault === undefined) return (this.#period = undefined)
+    if (!driver.isActive || !raft.isLeader || !(isLow || health.isStateStalled)) return (this.#period = undefined)
     const { term } = raft
     const nowMs = this.#clock.now()
     if (this.#period?.term !== term)

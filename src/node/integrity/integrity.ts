@@ -4,6 +4,7 @@ import type { Roster } from '../members/roster.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
 import type { RaftNode } from '../../raft/index.ts'
 import { ConsistencyCheck, type ConsistencyReport } from './consistency-check.ts'
+import { DamagedFiles } from './damaged-files.ts'
 import { Repair, type RepairParts } from './repair.ts'
 import { ScrubScheduler } from './scrub-scheduler.ts'
 import type { Verdict } from './verdict.ts'
@@ -21,11 +22,14 @@ export interface IntegrityParts extends NodePorts, Pick<RepairParts, 'transferLe
 
 export class Integrity {
   readonly repair: Repair
+  readonly #damagedFiles: DamagedFiles
   readonly #check: ConsistencyCheck
   readonly #scrubScheduler: ScrubScheduler
 
   constructor({ version, repair, scrubIntervalMs = 0 }: NodeOptions, parts: IntegrityParts) {
-    this.repair = new Repair({ ...parts, version, isAutomatic: repair !== 'manual' })
+    const repairParts = { ...parts, version, isAutomatic: repair !== 'manual' }
+    this.repair = new Repair(repairParts)
+    this.#damagedFiles = new DamagedFiles(repairParts)
     this.#check = new ConsistencyCheck({
       ...parts,
       onWrong: (wrong, isWaiting) => void this.repair.onWrong(wrong, isWaiting),
@@ -56,6 +60,6 @@ export class Integrity {
   sweep(): void {
     this.#check.sweep()
     this.#scrubScheduler.sweep()
-    this.repair.sweep()
+    void this.#damagedFiles.sweep()
   }
 }

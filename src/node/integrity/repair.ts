@@ -95,16 +95,6 @@ export class Repair {
     if (standing !== 'stateless') this.#discardState(reason)
   }
 
-  /**
-   * Gives up a damaged state that still works, but only while another member leads, which proves that it has a state.
-   * A leader first transfers leadership. The last member with a state therefore keeps serving.
-   */
-  sweep(): void {
-    const { states, raft, roster, fail } = this.#parts
-    const { damage } = states.current
-    if (damage !== undefined && raft.leaderId !== undefined && raft.leaderId !== roster.self.id) fail(damage)
-  }
-
   /** Called after the driver has stopped. Resolves with the error to report to the node's owner. */
   async afterFailure(error: Error): Promise<Error> {
     const { code, reason = error.message } = error as { readonly code?: FatalCode; readonly reason?: string }

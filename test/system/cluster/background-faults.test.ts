@@ -82,4 +82,7 @@ it('a damaged manifest of the only voter, which keeps its state although a new m
   expect((await quorate('backup', join(directoryWith(), 'backup'))).exitCode).toBeGreaterThan(0)
   expect((await quorate('put', 'later', 'value')).exitCode).toBe(0)
   expect(String((await quorate('export')).stdout)).toMatch(/kept.*later/s)
+  await quorate('purge', 'unused')
+  await n2.ready()
+  expect(await faults()).toEqual([])
 })

@@ -2,6 +2,7 @@
 // the logs. LevelDB may be appending to them, so an incomplete end proves nothing. A complete fragment with a wrong
 // checksum does, because a file grows only by bytes that have been written.
 import { promises as fs } from 'node:fs'
+import { setImmediate } from 'node:timers/promises'
 import { StateCorruptionError } from '../format/errors.ts'
 import { currentManifest, HEADER_BYTES, logRecords, ManifestReader } from './leveldb-manifest.ts'
 import { databasesIn, hasRecordFrom, isIntact } from './torn-manifest.ts'
@@ -33,8 +34,13 @@ async function damageIn(where: string): Promise<string | undefined> {
     end < size && hasRecordFrom((await fs.readFile(`${where}/${manifest}`)).subarray(0, size), end + HEADER_BYTES)
   if (hasWrongChecksum || hasLaterRecord) return `${manifest} is corrupt after byte ${end}`
   for (const log of names.filter((name) => name.endsWith('.log') && parseInt(name) >= logNumber)) {
-    const records = [...logRecords(await fs.readFile(`${where}/${log}`), 0, check)]
-    if (hasWrongChecksum) return `${log} is corrupt after ${records.length} records`
+    let records = 0
+    // A log can have many megabytes, and a healthy leader runs this check too.
+    for (const _ of logRecords(await fs.readFile(`${where}/${log}`), 0, check)) {
+      records++
+      await setImmediate()
+    }
+    if (hasWrongChecksum) return `${log} is corrupt after ${records} records`
   }
   return undefined
 }

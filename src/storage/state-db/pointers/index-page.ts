@@ -1,6 +1,6 @@
 // One page of the pointer index, and the operations that rebuild pages: eviction, splitting, joining and filling. A
 // page has entries for some of the keys in its span, and a summary of the others, which are _missing_ from memory.
-import { ownKey, type KeyString } from '../../../lib/bytes.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
 import type { Revision } from '../../../kv/types.ts'
 import { ListBuilder, ListCursor, PointerList, type ListEntry } from './pointer-list.ts'
 import type { KeySpan } from './spans.ts'
@@ -44,7 +44,7 @@ export class IndexPage {
 
   constructor(first: KeyString, entries = new PointerList()) {
     // The bound is copied, because it may be a slice of a request or a long name, which it would keep in memory.
-    this.first = ownKey(first)
+    this.first = Buffer.from(first, 'latin1').toString('latin1')
     this.entries = entries
   }
 

@@ -46,7 +46,7 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
   {
     id: 'N8',
     what: 'a leader whose state database hangs remains the leader',
-    patches: [src('node/cluster/automatic-transfer.ts', 'this.#fault === undefined', '!isLow')],
+    patches: [src('node/cluster/automatic-transfer.ts', '!(isLow || health.isStateStalled)', '!isLow')],
     suites: [HEALTH],
     narrowedTo: 'leaves a stalled follower',
   },
