@@ -232,7 +232,8 @@ function fence(text: string): FenceOption {
 /** Normalizes the value of every option that takes a file or directory, before the option's own parser sees it. */
 export function withPathParsers(command: Command): void {
   for (const option of command.options) {
-    if (!/ <(?:FILE|FOLDER|DIR|PLACE)>$/.test(option.flags)) continue
+    // The PATH of --keep-object lies within a document.
+    if (!/ <(?:FILE|FOLDER|DIR|PATH|PLACE)>$/.test(option.flags) || option.long === '--keep-object') continue
     const parse = option.parseArg?.bind(option)
     option.argParser((text, previous: unknown) => (parse === undefined ? pathOf(text) : parse(pathOf(text), previous)))
   }

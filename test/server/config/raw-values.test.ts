@@ -66,7 +66,9 @@ describe('a path', () => {
 
   it('is normalized in every CLI option that names a file or directory', () => {
     const options = (command) => [...command.options, ...command.commands.flatMap(options)]
-    const found = options(buildProgram()).filter(({ flags }) => /<(FILE|FOLDER|DIR|PATH|PLACE)>/.test(flags))
+    const found = options(buildProgram()).filter(
+      ({ flags }) => /<(FILE|FOLDER|DIR|PATH|PLACE)>/.test(flags) && !flags.startsWith('--keep-object'),
+    )
     expect(found.length).toBeGreaterThan(20)
     for (const { flags, parseArg } of found) expect([flags, parseArg?.('"~/x"')].flat()).toEqual([flags, `${home}/x`])
   })
