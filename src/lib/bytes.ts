@@ -40,8 +40,8 @@ export function ownBytes(bytes: Uint8Array, sharedBytesMax = 0): Buffer {
   return isOwned ? asBuffer(bytes) : ownCopy(bytes)
 }
 
-/** Copies a key that was sliced from a longer string, which it would keep alive. */
-export const ownKey = (key: KeyString): KeyString => keyFromBytes(keyToBytes(key))
+/** Copies a string that may be a slice, which would keep its source alive. V8 flattens the sum into new memory. */
+export const ownText = (text: string): string => ` ${text}`.slice(1)
 
 export const equalBytes = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0
 

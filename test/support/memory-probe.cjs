@@ -16,7 +16,9 @@ const REQUESTS = {
   useUpSlab: () => [1, 2, 3].map(() => Buffer.allocUnsafe(Buffer.poolSize / 2 - 1).length),
 }
 
+const respond = async (socket, name) => socket.end(JSON.stringify(await REQUESTS[name]()))
+
 if (require('node:worker_threads').isMainThread)
-  createServer((socket) => socket.once('data', async (name) => socket.end(JSON.stringify(await REQUESTS[name]()))))
+  createServer((socket) => socket.once('data', (name) => void respond(socket, name)))
     .listen(`${process.env.MEMORY_PROBES}/${process.pid}.socket`)
     .unref()

@@ -3,7 +3,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import { keyOfString, keyText, type Key } from './keys.ts'
 import { OMITTED_VALUE } from './placeholders.ts'
 import { isBranded } from '../../lib/brand.ts'
-import { asBuffer, ownBytes, PACKED_BYTES } from '../../lib/bytes.ts'
+import { asBuffer, ownBytes, ownText, PACKED_BYTES } from '../../lib/bytes.ts'
 
 /** The argument of the `Entry` constructor: the properties of an entry, except `keyText`. @opaque */
 export interface EntryFacts {
@@ -68,8 +68,9 @@ export class Entry implements EntryFacts {
   readonly note: string | undefined
 
   constructor(facts: EntryFacts) {
-    this.key = facts.key
-    this.keyText = keyText(facts.key)
+    // Bytes are the caller's own object, which it may compare by identity.
+    this.key = typeof facts.key === 'string' ? ownText(facts.key) : facts.key
+    this.keyText = keyText(this.key)
     this.value = ownValue(facts.value)
     this.contentType = facts.contentType
     this.revision = facts.revision

@@ -3,16 +3,7 @@
 // state is opened. The state store does not interpret them. An unreadable row stops the node.
 import type { LeaseId, LockKind, SessionId } from '../../api/commands.ts'
 import { present } from '../../lib/assert.ts'
-import {
-  ByteReader,
-  ByteWriter,
-  DecodeError,
-  EMPTY_BYTES,
-  hexWord,
-  ownBytes,
-  ownKey,
-  type KeyString,
-} from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, hexWord, ownBytes, type KeyString } from '../../lib/bytes.ts'
 import { HashSum, type Hash64 } from '../../lib/hash.ts'
 import { rowHash } from '../digest.ts'
 import { PURGE_ROW_PREFIX } from '../history/purges.ts'
@@ -133,7 +124,7 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
       return { kind: 'lease', lease: id }
     case 'lk':
       // Copy the key. A slice is an extra object that keeps the whole row key alive.
-      return { kind: 'attachment', lease: id, key: ownKey(rest) }
+      return { kind: 'attachment', lease: id, key: Buffer.from(rest, 'latin1').toString('latin1') }
     case 'ss':
       return { kind: 'session', session: id }
     case RESULTS_PREFIX:

@@ -189,3 +189,12 @@ it.skipIf(Buffer.poolSize < 65_536).each(Object.entries({ ...CLIENT_CASES, ...NO
     expect(kept).toHaveLength(REPEATS + 1)
   },
 )
+
+it('an entry does not keep the text from which its key was sliced', async () => {
+  await using client = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })
+  const key = 'a key that is long enough to be a slice'
+  await client.put(key, VALUE)
+  const [kept, before] = [[], heldBytes()]
+  for (let nth = 0; nth < 40; nth++) kept.push(await client.get(`${key}\n${nth}`.padEnd(500_000).split('\n')[0]))
+  expect((heldBytes() - before) / kept.length).toBeLessThan(250_000)
+})
