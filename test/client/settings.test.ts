@@ -404,7 +404,7 @@ describe('unknown keys', () => {
     await write({ 'app/mail/limits/north/day': '5', 'app/mail/other': '5' })
     expect(settings.values).toEqual({ mail: { limits: {} } })
     expect(problems).toEqual([
-      expect.stringMatching(/add --keep-object mail\/limits$/),
+      expect.stringMatching(/add --keep-object mail\/limits\. Otherwise/),
       expect.stringMatching(/intended$/),
     ])
   })

@@ -58,16 +58,16 @@ export class UnknownSettings {
     const listed = names.slice(0, NAMES_MAX).map((name) => name + this.#suggestion(name))
     const rest = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
     const subject = names.length === 1 ? 'an unknown setting' : 'unknown settings'
-    return `ignoring ${subject}: ${listed.join(', ')}${rest}; set ignoreUnknownKeys if this is intended${this.#splitAdvice(names)}`
+    return `ignoring ${subject}: ${listed.join(', ')}${rest}${this.#advice(names)}`
   }
 
   /** Keys below a setting usually come from an import that has split its object. */
-  #splitAdvice(names: readonly string[]): string {
+  #advice(names: readonly string[]): string {
     const flags = [...this.#known]
       .filter(([key, group]) => group === undefined && names.some((name) => name.startsWith(`${key}/`)))
       .map(([key]) => `--keep-object ${key.slice(this.#prefix.length)}`)
-    if (flags.length === 0) return ''
-    return `. A setting does not read the keys below it; if import --nested wrote them, add ${flags.join(' ')}`
+    if (flags.length === 0) return '; set ignoreUnknownKeys if this is intended'
+    return `. A setting does not read the keys below it; if import --nested wrote them, add ${flags.join(' ')}. Otherwise set ignoreUnknownKeys if this is intended`
   }
 
   #suggestion(name: string): string {
