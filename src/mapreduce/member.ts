@@ -7,6 +7,7 @@ import { LocalOutputs, prepareLocalDirectory } from './local-outputs.ts'
 import { campaign } from './master.ts'
 import type { OutputListenAddress } from './output-server.ts'
 import { namesOf, type WorkerPool } from './pool.ts'
+import { mayRecover } from './retry.ts'
 import { PoolState } from './pool-state.ts'
 import { work } from './worker.ts'
 import { hostAndPort } from '../lib/dual-stack.ts'
@@ -51,7 +52,7 @@ export async function joinPool(
   const broken = deferred<never>()
   broken.promise.catch(() => {})
   const onProblem = ({ cause }: Error): void => {
-    const recovers = cause instanceof ClientError && (cause.retryable || RECOVERED.has(cause.code))
+    const recovers = cause instanceof ClientError && (mayRecover(cause) || RECOVERED.has(cause.code))
     if (!recovers) broken.reject(cause as Error)
   }
   const mirror = pool.client.mirror(namesOf(pool).prefix, { onProblem })

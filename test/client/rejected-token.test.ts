@@ -117,3 +117,20 @@ test('watches, waiters and renewals survive a long restart of the whole cluster'
   await cluster.advance('1m')
   expect([settings.values.n, lease.signal.aborted]).toEqual([1, false])
 })
+
+test('a job whose write meets the rejection runs again when the cluster returns', async () => {
+  const { cluster, client, outcomeOf, readFor, forAll } = await start()
+  let proceed
+  const mayWrite = new Promise((resolve) => (proceed = resolve))
+  const job = () => mayWrite.then(() => client.put('report', 'done'))
+  const running = client.runOnce('job', 1, job, { ttlMs: 120_000, ...QUIET }).catch((error) => error)
+  await cluster.advance('1s')
+  await forAll('kill')
+  await readFor(35)
+  proceed()
+  await readFor(15)
+  await forAll('restart')
+  // The lock of the first run could not be released.
+  await cluster.advance('1m')
+  expect(await outcomeOf(running)).toBe(true)
+})

@@ -60,7 +60,7 @@ export class ServingStore {
     if (this.#rejected === undefined) return undefined
     const { firstAtMs, lastAtMs, endpoint } = this.#rejected
     if (lastAtMs < startedMs || lastAtMs - firstAtMs < REJECTED_MS) return undefined
-    const message = `${this.#rejected.message}, and no endpoint has accepted it for ${REJECTED_MS / 1_000} s; if the store was restored, use a new token`
+    const message = `${this.#rejected.message}, and no endpoint has accepted it for ${REJECTED_MS / 1_000} s. Either the other endpoints are down, or the store was restored and needs a new token`
     const facts = { outcome: 'not-applied', retryable: false, status: 401, details: { reason: 'other-store' } } as const
     return { endpoint, failure: { kind: 'UNAUTHENTICATED', code: 'UNAUTHENTICATED', message, ...facts } }
   }

@@ -5,6 +5,7 @@ import { pause } from '../connection/pause.ts'
 import { hasCode, isOutage, type Supervisor } from '../connection/supervisor.ts'
 import { backoffMs } from '../connection/timing.ts'
 import type { Entry } from '../entries/entry.ts'
+import { isRejectedByOtherStore } from '../connection/serving-store.ts'
 import { ClientError, type ClientErrorCode } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
 import { removeOldMarkers, renewMarker, writeMarker } from './job-markers.ts'
@@ -176,7 +177,8 @@ export class JobRun {
   }
 }
 
-const isRetryable = (error: unknown): boolean => error instanceof ClientError && error.retryable
+const isRetryable = (error: unknown): boolean =>
+  (error instanceof ClientError && error.retryable) || isRejectedByOtherStore(error)
 
 const unrecorded = (code: ClientErrorCode, problem: string, cause?: unknown): ClientError =>
   new ClientError(code, `${problem}; it has run, but may not be recorded as done`, {
