@@ -88,7 +88,7 @@ export function s3ErrorOf(call: S3Request, response: S3Response, context: Bucket
 function hintOf(response: S3Response, { bucket, url, region }: BucketContext): string {
   const code = codeOf(response) ?? ''
   if (code === COLD_OBJECT)
-    return "the object is in an archival storage class. To use it, retrieve it with the tools of your storage service, and check the bucket's lifecycle rules"
+    return "the object is in an archival storage class. To use it, retrieve it with RestoreObject, and check the bucket's lifecycle rules"
   if (code.startsWith('Expired') || code === 'TokenRefreshRequired')
     return 'the temporary credentials have expired. Restart the node with new ones, or use a role, or a credentials file, which is reread for each request'
   if (NEEDS_VIRTUAL_HOST.test(code)) {

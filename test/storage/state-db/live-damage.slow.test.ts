@@ -73,10 +73,12 @@ it('every damaged byte of a manifest is found, unless it looks like an incomplet
   const { where } = await open()
   const path = await manifestIn(where)
   const bytes = await fs.readFile(path)
-  const [, lastRecord] = [...logRecords(bytes, 0)].at(-2)
+  const ends = Array.from(logRecords(bytes, 0), ([, end]) => end)
+  const lastRecord = ends.at(-2)
   for (let at = 0; at < bytes.length; at++) {
     await fs.writeFile(path, bytes.subarray(0, at))
-    expect(await findLiveDamage(where), `cut at ${at}`).toBeUndefined()
+    // A manifest is used only once its first record is complete.
+    expect((await findLiveDamage(where)) === undefined, `cut at ${at}`).toBe(at >= ends[0])
     await fs.writeFile(path, bytes)
     await flip(path, at, 1 << (at % 8))
     const isLastLength = at === lastRecord + 4 || at === lastRecord + 5
@@ -84,6 +86,16 @@ it('every damaged byte of a manifest is found, unless it looks like an incomplet
   }
   await fs.writeFile(path, Buffer.concat([bytes, Buffer.alloc(100)]))
   expect(await findLiveDamage(where)).toBeUndefined()
+})
+
+it.each([
+  ['a whole manifest', manifestIn, undefined],
+  ['the start of a log', logIn, 16],
+])('zeros in place of %s are damage', async (_, pathIn, end) => {
+  const { where } = await open()
+  const path = await pathIn(where)
+  await fs.writeFile(path, (await fs.readFile(path)).fill(0, 0, end), { flag: 'r+' })
+  expect(await findLiveDamage(where)).toBeDefined()
 })
 
 it('a damaged log is found', async () => {

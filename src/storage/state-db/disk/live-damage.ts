@@ -24,15 +24,16 @@ async function damageIn(where: string): Promise<string | undefined> {
   let hasWrongChecksum = false
   const check = (bytes: Buffer, at: number): boolean => {
     if (isIntact(bytes, at)) return true
-    // Zeros are space that has not been written yet.
-    hasWrongChecksum = bytes.subarray(at, at + HEADER_BYTES).some((byte) => byte !== 0)
+    // Zeros at the end are space that has not been written yet.
+    hasWrongChecksum = bytes.subarray(at).some((byte) => byte !== 0)
     return false
   }
   const { size, end, logNumber } = await new ManifestReader(`${where}/${manifest}`).read(check)
   // A damaged length looks like an incomplete end, unless a record follows it within the bytes that were parsed.
   const hasLaterRecord =
     end < size && hasRecordFrom((await fs.readFile(`${where}/${manifest}`)).subarray(0, size), end + HEADER_BYTES)
-  if (hasWrongChecksum || hasLaterRecord) return `${manifest} is corrupt after byte ${end}`
+  // CURRENT names a manifest only after its first record is durable.
+  if (hasWrongChecksum || hasLaterRecord || end === 0) return `${manifest} is corrupt after byte ${end}`
   for (const log of names.filter((name) => name.endsWith('.log') && parseInt(name) >= logNumber)) {
     let records = 0
     // A log can have many megabytes, and a healthy leader runs this check too.
