@@ -1,6 +1,6 @@
 // Tests members of a lost cluster that come back after it was restored elsewhere. Clients must not be able to write to
 // both clusters.
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -77,7 +77,8 @@ async function lostCluster(more = {}) {
 
 async function restore(from, to, peer, dead) {
   const place = ['--data-dir', join(root, to), '--name', 'n1', '--peer-advertise', `127.0.0.1:${peer}`]
-  const done = await run(['restore', join(root, from), ...place, '--dead', dead, '--accept-loss'])
+  const loss = statSync(join(root, from)).isDirectory() ? ['--accept-loss'] : []
+  const done = await run(['restore', join(root, from), ...place, '--dead', dead, ...loss])
   expect(done.stderr).toBe('')
 }
 
