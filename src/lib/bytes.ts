@@ -141,9 +141,13 @@ export class ByteReader {
     return this.#bytes.subarray(at, at + length)
   }
 
-  /** Like `bytes`, but small neighbouring values are views of one copy, which has at most {@link PACKED_BYTES}. */
+  /**
+   * Reads a value for {@link ownBytes}, which then copies it only if it is tiny. Small neighbouring values share one
+   * copy of at most {@link PACKED_BYTES}.
+   */
   packed(length: number): Buffer {
-    if (length <= INLINE_BYTES_MAX || length > PACKED_BYTES / 2) return this.bytes(length)
+    if (length <= INLINE_BYTES_MAX) return this.bytes(length)
+    if (length > PACKED_BYTES / 2) return ownCopy(this.bytes(length))
     const at = this.#take(length)
     if (this.#pack === undefined || at + length > this.#packAt + this.#pack.length) {
       this.#pack = ownCopy(this.#bytes.subarray(at, at + PACKED_BYTES))

@@ -100,7 +100,7 @@ export const pageFormat: EntryFormat = (entry, target, _view, start) => {
 const putSpan = (source: Buffer, span: ByteSpan, target: Buffer, at: number): number =>
   copySpan(source, span, target, writeVarint(target, at, span.end - span.at))
 
-/** Values may be views of `bytes`. */
+/** Only tiny values are views of `bytes`. */
 export function decodePage(bytes: Uint8Array): BinaryPage<PageEntry> {
   const reader = new ByteReader(bytes)
   const version = reader.uint8()
