@@ -1,6 +1,6 @@
 // Encodes single-key reads in a batch (../FORMAT.md). Reads are not commands and never reach the log: inside a command
 // group, their operation number is rejected as unknown.
-import { PACKED_BYTES, DecodeError, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
+import { DecodeError, PACKED_BYTES, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
 import { checkKey } from './command-fields.ts'
 import type { KeyEntry } from '../command-results.ts'
 import * as e from './primitives.ts'

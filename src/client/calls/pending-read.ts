@@ -2,7 +2,7 @@
 import type { BatchRead, BatchReadResponse } from '../../api/codec/batch-reads.ts'
 import type { CallContext } from '../connection/call-context.ts'
 import { GetResult, OCTET_STREAM } from '../entries/entry.ts'
-import { keyString, type Key } from '../entries/keys.ts'
+import { keyString, ownKey, type Key } from '../entries/keys.ts'
 import { checkFreshness } from '../options/option-checks.ts'
 import type { GetOptions } from '../options/options.ts'
 import { PendingCall, type Batcher, type PendingOptions } from './pending-call.ts'
@@ -69,7 +69,7 @@ export function resultOfRead(
   if (entry === undefined) return undefined
   const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
   const facts = {
-    key,
+    key: ownKey(key),
     value,
     contentType: contentType === '' ? OCTET_STREAM : contentType,
     revision: modRevision,

@@ -10,7 +10,7 @@ import { parseStoreIdentity } from '../../api/store-identity.ts'
 import type { NodeHeaders } from './endpoints.ts'
 import { decodeText, GetResult, OCTET_STREAM, type Entry, type EntryFacts } from '../entries/entry.ts'
 import { entryOfJson, isTime } from '../entries/json.ts'
-import type { Key } from '../entries/keys.ts'
+import { ownKey, type Key } from '../entries/keys.ts'
 import type { FailureKind } from './retry-policy.ts'
 import type { TransportResponse } from './transport.ts'
 
@@ -113,7 +113,7 @@ export function parseGet(response: TransportResponse, key: Key): GetResult | und
   expectStatus(response, 200)
   return new GetResult(
     {
-      key,
+      key: ownKey(key),
       value: response.body,
       contentType: header(response, 'content-type') ?? OCTET_STREAM,
       revision: requiredEtag(response),

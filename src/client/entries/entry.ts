@@ -1,9 +1,9 @@
 // The entries that reads return: a key with its value and metadata.
 import type { KeyEntry } from '../../api/command-results.ts'
-import { keyOfString, keyText, type Key } from './keys.ts'
+import { keyOfString, keyText, ownKey, type Key } from './keys.ts'
 import { OMITTED_VALUE } from './placeholders.ts'
 import { isBranded } from '../../lib/brand.ts'
-import { asBuffer, ownBytes, ownText, PACKED_BYTES } from '../../lib/bytes.ts'
+import { asBuffer, ownBytes, PACKED_BYTES } from '../../lib/bytes.ts'
 
 /** The argument of the `Entry` constructor: the properties of an entry, except `keyText`. @opaque */
 export interface EntryFacts {
@@ -68,9 +68,8 @@ export class Entry implements EntryFacts {
   readonly note: string | undefined
 
   constructor(facts: EntryFacts) {
-    // Bytes are the caller's own object, which it may compare by identity.
-    this.key = typeof facts.key === 'string' ? ownText(facts.key) : facts.key
-    this.keyText = keyText(this.key)
+    this.key = facts.key
+    this.keyText = keyText(facts.key)
     this.value = ownValue(facts.value)
     this.contentType = facts.contentType
     this.revision = facts.revision
@@ -120,7 +119,7 @@ export class GetResult extends Entry {
 /** Converts an entry from a command result. Pass `key` to preserve the form in which the caller gave it. */
 export const entryOfResult = (entry: KeyEntry, key: Key = keyOfString(entry.key)): Entry =>
   new Entry({
-    key,
+    key: ownKey(key),
     value: entry.value,
     contentType: entry.contentType === '' ? OCTET_STREAM : entry.contentType,
     revision: entry.modRevision,

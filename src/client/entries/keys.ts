@@ -1,7 +1,7 @@
 // Converts keys between the forms used by callers, commands and request paths. Keys are byte sequences; a string
 // represents its UTF-8 encoding.
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { asBuffer, keyFromBytes, keyToBytes, ownBytes, type KeyString } from '../../lib/bytes.ts'
+import { asBuffer, keyFromBytes, keyToBytes, ownBytes, ownText, type KeyString } from '../../lib/bytes.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { checkKeyText, noteKeyText } from './placeholders.ts'
 
@@ -38,6 +38,9 @@ export function keyString(key: Key): KeyString {
   if (typeof key === 'string' && key !== '' && key.length <= WIRE_LIMITS.keyBytesMax && isAscii(key)) return key
   return keyFromBytes(keyBytes(key))
 }
+
+/** Prepares a caller's key for its entry. Bytes are not copied, because the caller may compare them by identity. */
+export const ownKey = (key: Key): Key => (typeof key === 'string' ? ownText(key) : key)
 
 /** Converts a range bound. Unlike a key, a bound may be empty, which sorts before every key. */
 export const boundString = (bound: Key): KeyString => keyFromBytes(boundBytes(bound, 'the bound of a range'))
