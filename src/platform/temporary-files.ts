@@ -13,8 +13,12 @@ const ATTEMPTS_MAX = 20
 const paths = new Set<string>()
 
 /** Runs `work` with a new directory that only this user can read, and removes it however the work ends. */
-export async function withTemporaryDirectory<T>(purpose: string, work: (path: string) => Promise<T>): Promise<T> {
-  const path = mkdtempSync(`${tmpdir()}/quorate-${purpose}-`)
+export async function withTemporaryDirectory<T>(
+  purpose: string,
+  work: (path: string) => Promise<T>,
+  parent = tmpdir(),
+): Promise<T> {
+  const path = mkdtempSync(`${parent}/quorate-${purpose}-`)
   const cancel = removeOnExit(path)
   try {
     return await work(path)

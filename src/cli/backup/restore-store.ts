@@ -1,8 +1,9 @@
 // `quorate restore --store`: prepares a store's directory on one machine. The supervisor of that machine then replaces
 // the store in the catalog, which --wait observes through `main`.
 import { randomBytes } from 'node:crypto'
-import { mkdtemp, rm, rmdir, stat } from 'node:fs/promises'
+import { rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { withTemporaryDirectory } from '../../platform/temporary-files.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { isLive, storeMemberName } from '../../api/stores.ts'
 import type { StoreStatus } from '../../client/index.ts'
@@ -83,9 +84,7 @@ async function checkUser(dataDir: string): Promise<void> {
   const { uid } = await stat(join(dataDir, 'identity')).catch(() => stat(join(dataDir, STORES_DIRECTORY)))
   if (uid === 0 || uid === process.geteuid?.()) return
   // Some file systems give all files the same owner, whoever creates them.
-  const probe = await mkdtemp(join(dataDir, '.owner-'))
-  const created = await stat(probe)
-  await rmdir(probe)
+  const created = await withTemporaryDirectory('owner', (path) => stat(path), dataDir)
   if (created.uid === uid) return
   throw new CommandFailure(
     'WRONG_USER',
