@@ -1,11 +1,13 @@
 // Looks for damage in the files that an open LevelDB database reads only at its next opening: CURRENT, the manifest and
 // the logs. LevelDB may be appending to them, so an incomplete end proves nothing. A complete fragment with a wrong
 // checksum does, because a file grows only by bytes that have been written.
-import { promises as fs } from 'node:fs'
-import { setImmediate } from 'node:timers/promises'
+import { createReadStream, promises as fs } from 'node:fs'
 import { StateCorruptionError } from '../format/errors.ts'
 import { currentManifest, HEADER_BYTES, logRecords, ManifestReader } from './leveldb-manifest.ts'
 import { databasesIn, hasRecordFrom, isIntact } from './torn-manifest.ts'
+
+/** A log can have many megabytes. No fragment crosses a block of 32 KiB, so whole blocks can be checked alone. */
+const SLICE_BYTES = 256 * 1024
 
 /** Checks every database of the state in `where`. Rejects if a file cannot be read. */
 export async function findLiveDamage(where: string): Promise<StateCorruptionError | undefined> {
@@ -36,12 +38,12 @@ async function damageIn(where: string): Promise<string | undefined> {
   if (hasWrongChecksum || hasLaterRecord || end === 0) return `${manifest} is corrupt after byte ${end}`
   for (const log of names.filter((name) => name.endsWith('.log') && parseInt(name) >= logNumber)) {
     let records = 0
-    // A log can have many megabytes, and a healthy leader runs this check too.
-    for (const _ of logRecords(await fs.readFile(`${where}/${log}`), 0, check)) {
-      records++
-      await setImmediate()
+    for await (const slice of createReadStream(`${where}/${log}`, { highWaterMark: SLICE_BYTES })) {
+      records += [...logRecords(slice as Buffer, 0, check)].length
+      if (hasWrongChecksum) return `${log} is corrupt after ${records} records`
+      // If the log has grown meanwhile, the next slice would start within a block.
+      if ((slice as Buffer).length < SLICE_BYTES) break
     }
-    if (hasWrongChecksum) return `${log} is corrupt after ${records} records`
   }
   return undefined
 }
