@@ -75,7 +75,8 @@ function checkValue(command: Command, { long }: Option, text: string, warnings: 
   const remedy = `If that is the intended value, write ${long}=${flag}${flag === text ? '' : '=VALUE'}`
   if (flag === '--help' || command.options.some((option) => option.long === flag))
     command.error(`error: ${long} needs a value, but is followed by the flag ${flag}, so nothing was done. ${remedy}`)
-  // A misspelled flag, such as --dryrun, is not among the options.
-  if (/^--(?:[a-z][a-z-]*)?$/.test(text) || command.options.some(({ short }) => short === text))
+  const isLike = (option: Option): boolean =>
+    option.short === text || option.long?.replaceAll('-', '') === text.replaceAll('-', '')
+  if (text === '--' || command.options.some(isLike))
     warnings.add(`${text} was taken as the value of ${long}. ${remedy}`)
 }
