@@ -63,7 +63,8 @@ it.each([
     await this.copy(from, to)
     await spoil(this.describe(to))
   })
-  await expect(state.scrub()).rejects.toThrow(/no space|cannot be copied/)
+  // If this process still maps tables, LevelDB reports an empty one as an invalid argument.
+  await expect(state.scrub()).rejects.toThrow(/no space|cannot be copied|ldb: Invalid argument/)
   expect(state.damage).toBeUndefined()
   await state.scrub()
   await overwrite(state, 10)
