@@ -90,10 +90,10 @@ describe.each(['.', 'records/0-0'])('the database in %s', (part) => {
     vi.spyOn(fs.promises, 'open').mockImplementation(async (path, ...rest) => {
       const file = await open(path, ...rest)
       if (path.endsWith('.kept') && dirname(path) === resolve(where()))
-        file.datasync = () => Promise.reject(new Error('no sync'))
+        return { fd: 2 ** 31 - 1, close: () => file.close() }
       return file
     })
-    await expect(fixture.open()).rejects.toThrow('no sync')
+    await expect(fixture.open()).rejects.toThrow(/EBADF/)
     vi.restoreAllMocks()
     await expectIntact()
   })
