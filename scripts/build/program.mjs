@@ -1,4 +1,6 @@
 // Bundles the CLI into dist/cli. The executable is a separate file, because it enables the code cache for the rest.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { pathToFileURL } from 'node:url'
 import { bundleModules } from './common.mjs'
 
 /** Leaves a module out of the bundle, which then loads it from a file next to itself. */
@@ -30,3 +32,7 @@ await bundleModules({
   sourcemap: true,
   sourcesContent: false,
 })
+
+const { basesOf } = await import(pathToFileURL('dist/cli/source-maps.js').href)
+const map = JSON.parse(readFileSync('dist/cli/main.cjs.map', 'utf8'))
+writeFileSync('dist/cli/main.cjs.map', JSON.stringify({ ...map, x_bases: basesOf(map.mappings) }))

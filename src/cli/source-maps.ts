@@ -16,8 +16,9 @@ type Segment = [compiledColumn: number, source: number, line: number, column: nu
 
 interface SourceMap {
   readonly sources: readonly string[]
-  /** For each compiled line, its encoded segments and the segment to which the first one is relative. */
-  readonly lines: readonly { readonly encoded: string; readonly previous: Segment }[]
+  /** The encoded segments of each compiled line. */
+  readonly lines: readonly string[]
+  readonly bases: readonly Segment[]
 }
 
 const BASE64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/'
@@ -45,15 +46,19 @@ function segmentAt(encoded: string, previous: Segment, column: number): Segment 
   return segment
 }
 
+/**
+ * Returns the segment to which each line's first one is relative. That would block a node for over 100 ms, so the build
+ * stores the result in the CLI's map, as `x_bases`.
+ */
+export function basesOf(mappings: string): Segment[] {
+  const bases: Segment[] = [[0, 0, 0, 0]]
+  for (const encoded of mappings.split(';')) bases.push(segmentAt(encoded, bases.at(-1)!, Infinity))
+  return bases
+}
+
 function parseMap(json: string): SourceMap {
-  const { sources, mappings } = JSON.parse(json) as { sources: string[]; mappings: string }
-  let last: Segment = [0, 0, 0, 0]
-  const lines = mappings.split(';').map((encoded) => {
-    const previous = last
-    last = segmentAt(encoded, previous, Infinity)
-    return { encoded, previous }
-  })
-  return { sources, lines }
+  const map = JSON.parse(json) as { sources: string[]; mappings: string; x_bases?: Segment[] }
+  return { sources: map.sources, lines: map.mappings.split(';'), bases: map.x_bases ?? basesOf(map.mappings) }
 }
 
 const maps = new Map<string, SourceMap | undefined>()
@@ -76,7 +81,7 @@ export function sourceOf(file: string, line: number, column: number): SourceLine
   const map = mapOf(file)
   const compiled = map?.lines[line - 1]
   if (map === undefined || compiled === undefined) return undefined
-  const [, source, sourceLine, sourceColumn] = segmentAt(compiled.encoded, compiled.previous, column - 1)
+  const [, source, sourceLine, sourceColumn] = segmentAt(compiled, map.bases[line - 1]!, column - 1)
   const path = map.sources[source]?.replace(/^(?:\.\.\/)+/, '')
   return path === undefined ? undefined : { path, line: sourceLine + 1, column: sourceColumn + 1 }
 }
@@ -96,7 +101,7 @@ function describe(frame: NodeJS.CallSite): string {
 const FAILED_WRITE = /^(?:afterWriteDispatched|writeAfterFIN)$/
 
 /**
- * Node.js formats the trace of every stream error, and the first mapped trace takes about 100 ms. That would slow every
+ * Node.js formats the trace of every stream error, and the first mapped trace takes about 30 ms. That would slow every
  * command, because undici closes its connections with an error, and a failover, because writes to the dead leader fail.
  */
 export const isRoutine = (error: NodeJS.ErrnoException, frames: readonly NodeJS.CallSite[]): boolean =>
