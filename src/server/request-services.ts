@@ -1,7 +1,10 @@
 // What a node's request handlers use besides the node. The HTTP port and the in-memory server of an embedded node share
 // one instance, so that all clients get the same responses, and count toward the same metrics and memory budget.
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { BackupScheduler } from '../backup/schedule/scheduler.ts'
+import { isUnsupportedUrl } from '../lib/url.ts'
 import type { QuorateNode } from '../node/quorate-node.ts'
+import { requireDependency } from '../package-root.ts'
 import { VERSION } from '../version.ts'
 import { BUDGET_LIMITS } from './budget/limits.ts'
 import { MemoryBudget } from './budget/memory-budget.ts'
@@ -14,7 +17,6 @@ import { collectDiagnostics } from './member-diagnostics.ts'
 import type { ProcessMemory } from './memory-limit.ts'
 import type { MetricsExporter } from './observability/metrics.ts'
 import type { Certificates } from './tls/certificates.ts'
-import { isUnsupportedUrl } from '../lib/url.ts'
 
 export interface RequestServices extends HttpServices {
   readonly budget: MemoryBudget
@@ -47,6 +49,15 @@ export function requestServices(
   }
 }
 
+/** Loads the library in steps, between which heartbeats are sent. All of it takes a third of the election timeout. */
+async function loadMetrics(): Promise<{ readonly MetricsExporter: typeof MetricsExporter }> {
+  for (const part of ['/lib/counter', '/lib/metrics/processCpuTotal', '/lib/defaultMetrics', '']) {
+    requireDependency(`prom-client${part}`)
+    await nextTurn()
+  }
+  return import('./observability/metrics.ts')
+}
+
 /** Loads the metrics library on the first scrape. */
 function metricsOf(
   { backup, cacheBytes: cacheBytesMax }: NodeConfig,
@@ -56,7 +67,7 @@ function metricsOf(
 ): MetricsSource {
   let exporter: Promise<MetricsExporter> | undefined
   return async (meter) => {
-    exporter ??= import('./observability/metrics.ts').then(
+    exporter ??= loadMetrics().then(
       (module) =>
         new module.MetricsExporter(async () => ({
           node: await node.stats(),
