@@ -25,7 +25,7 @@ import { findEtcd } from './systems/etcd.ts'
 import { baselineIn, quorate } from './systems/quorate.ts'
 
 /** Published results need at least these rounds, faults and warm-up. */
-const DEFAULT = { rounds: 7, seconds: 2, faults: 7, 'warm-up': 100, churn: 10_000, minutes: 65 }
+const DEFAULT = { rounds: 7, seconds: 2, faults: 7, 'warm-up': 100, churn: 10_000, minutes: 70 }
 const SHORT = { ...DEFAULT, rounds: 1, seconds: 1, faults: 3, 'warm-up': 10 }
 
 /** The share of `--minutes` that is kept for the build before the run, and for the cleanup after it. */
@@ -80,7 +80,7 @@ results, and writes results.md and results.json to a folder. Without options it 
                    faults in the fleet part (restart), from ${ALL_FLEET_FAULTS}
   --jobs A,B       bulk jobs in the isolation part (${ALL_JOBS})
   --keys N         keys in the isolation part, a multiple of ${JOB_PREFIX_KEYS} (${ISOLATION_KEYS})
-  --churn N        transactions in the old-store part, at least ${CHURN_MIN} (${DEFAULT.churn})
+  --churn N        writes in the old-store and sparse-writes parts, at least ${CHURN_MIN} (${DEFAULT.churn})
   --out DIR        folder for the results (a new folder in bench-results/)
 
 Parts:
@@ -249,7 +249,7 @@ async function goLoad(): Promise<string | undefined> {
 }
 
 async function npmClient(): Promise<string | undefined> {
-  if (!parts.some(({ name }) => ['workloads', 'old-store', 'fleet'].includes(name))) return undefined
+  if (!parts.some(({ name }) => ['workloads', 'sparse-writes', 'old-store', 'fleet'].includes(name))) return undefined
   const installed = await installEtcd3(temporaryFolder('etcd3'))
   if ('path' in installed) return installed.path
   progress(`etcd's npm client cannot be installed: ${installed.absent}`)

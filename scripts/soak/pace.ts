@@ -3,6 +3,10 @@
 export const SERVICES = 3
 /** Every process is measured after each step. */
 export const STEPS = 120
+/** The reads of a round, as three requests of the application that each need ten. */
+export const READS = [10, 10, 10]
+export const ORDERS = 200
+export const CATALOG = JSON.stringify(Array.from({ length: 40 }, (_, id) => ({ id, price: 100 + id })))
 
 export interface Pace {
   /** A round of a service has one operation that writes, and its reads. */

@@ -7,7 +7,7 @@ import { serveCommands } from '../bench/load/commands.ts'
 import { etcd3Connector, type Etcd3Entry } from '../bench/load/etcd3.ts'
 import { until } from '../bench/systems/system.ts'
 import type { SoakCluster } from './cluster.ts'
-import { SERVICES, type Pace } from './pace.ts'
+import { CATALOG, ORDERS, READS, SERVICES, type Pace } from './pace.ts'
 
 type ServiceOptions = SoakCluster['access'] & Readonly<Record<'name' | 'clientModule' | 'etcd3Module', string>>
 
@@ -20,10 +20,6 @@ export interface ServiceCommands {
 /** These allow for a machine that is busy with other work. */
 const TIMEOUT_MS = 60_000
 const TTL_MS = 30_000
-/** The reads of a round, as three requests of the application that each need ten. */
-const READS = [10, 10, 10]
-const ORDERS = 200
-const CATALOG = JSON.stringify(Array.from({ length: 40 }, (_, id) => ({ id, price: 100 + id })))
 
 function fail(problem: unknown): never {
   console.error(String(problem))

@@ -11,12 +11,14 @@ import type { Part } from './part.ts'
 import { profile } from './profile.ts'
 import { requests } from './requests.ts'
 import { scaling } from './scaling.ts'
+import { sparseWrites } from './sparse-writes.ts'
 import { throughput } from './throughput.ts'
 import { workloads } from './workloads.ts'
 
 export const PARTS: readonly Part[] = [
   workloads,
   idle,
+  sparseWrites,
   failover,
   requests,
   throughput,

@@ -37,7 +37,7 @@ export interface BenchContext {
   readonly isolationJobs: readonly string[]
   /** Number of keys in the isolation part; a multiple of `JOB_PREFIX_KEYS`. */
   readonly isolationKeys: number
-  /** Number of transactions that age each store in the old-store part. */
+  /** Number of transactions that age each store in the old-store part, and of puts in sparse-writes. */
   readonly churn: number
   /** Whether to run fewer workloads, for a first impression. */
   readonly isShort: boolean

@@ -30,9 +30,11 @@ export const workloadHeadlines = (results: BenchResults): Headline[] =>
 
 /** Costs that do not depend on a client library. */
 export function clusterHeadlines(results: BenchResults): Headline[] {
-  const idle = rowsOf(mainTable(results, 'idle'), '').filter(({ name }) => /idle|^Restart/i.test(name))
+  const costs = ['sparse-writes', 'idle']
+    .flatMap((part) => rowsOf(mainTable(results, part), ''))
+    .filter(({ name }) => /^(?:Idle|Private|Restart)/.test(name))
   return [
-    ...idle.map(({ name, cell, ratioTo }) => ({
+    ...costs.map(({ name, cell, ratioTo }) => ({
       name: name.split(', ')[0]!,
       unit: name.split(', ')[1]!,
       cell,

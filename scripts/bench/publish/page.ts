@@ -5,6 +5,7 @@ import { markdownTable, titledTable, type BenchResults, type RunDescription } fr
 const SECTIONS: Readonly<Record<string, string>> = {
   workloads: 'Workloads',
   idle: 'Idle cost',
+  'sparse-writes': 'Memory under an ordinary load',
   failover: 'Failover',
   fleet: 'A fleet of clients',
   isolation: 'Isolation',

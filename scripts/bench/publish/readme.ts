@@ -15,6 +15,7 @@ const SHOWN = new Set([
   'A free lock on a cold cluster',
   '8 clients update one key in transactions',
   'Private memory of an idle node',
+  'Private memory of the largest node after a mixed load',
   'Restart of a killed follower until it is ready',
   'Leader killed',
 ])
