@@ -62,9 +62,6 @@ const externalPackages = {
   },
 }
 
-/** For bundles without the server, which need no descriptions of JSON fields. */
-export const CLIENT_PLUGINS = [fieldComments(false), externalPackages]
-
 const NODE_OPTIONS = {
   bundle: true,
   // Modules behind a dynamic import go into separate chunks, so that they are loaded only when needed.
@@ -74,7 +71,7 @@ const NODE_OPTIONS = {
   platform: 'node',
   target: TARGET,
   define: { QUORATE_BUILD_VERSION: JSON.stringify(manifest.version) },
-  plugins: [fieldComments(true), externalPackages],
+  plugins: [fieldComments(false), externalPackages],
   // Licences are collected in licences.txt.
   legalComments: 'none',
   logLevel: 'warning',
@@ -103,7 +100,7 @@ const COMMONJS_BANNER = "const { TextDecoder, TextEncoder } = require('node:util
  * @param declarations Directory that contains the declarations of the sources.
  */
 export async function bundleCommonJs({ entryPoints, outdir, declarations }) {
-  const { outputFiles } = await build({ ...NODE_OPTIONS, plugins: CLIENT_PLUGINS, entryPoints, outdir, write: false })
+  const { outputFiles } = await build({ ...NODE_OPTIONS, entryPoints, outdir, write: false })
   for (const { path, text } of outputFiles) {
     // With `require`, built-in modules go through jest's module registry like any other.
     const source = text

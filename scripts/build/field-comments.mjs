@@ -1,5 +1,5 @@
-// An esbuild plugin for the doc comments of the fields in src/api/json. The server needs them as descriptions in its
-// OpenAPI document, and the client does not need them at all.
+// An esbuild plugin for the doc comments of the fields in src/api/json. They become descriptions in the
+// OpenAPI document, and the bundles do not need them at all.
 import { readFileSync } from 'node:fs'
 
 /** A doc comment that is followed by a property of an object literal. */

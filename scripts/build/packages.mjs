@@ -8,7 +8,7 @@ import { isBuiltin } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { bundleCommonJs, bundleModules, CLIENT_ENTRY_POINTS, CLIENT_PLUGINS, manifest } from './common.mjs'
+import { bundleCommonJs, bundleModules, CLIENT_ENTRY_POINTS, manifest } from './common.mjs'
 
 const { values, positionals } = parseArgs({ options: { scope: { type: 'string' } }, allowPositionals: true })
 const scope = values.scope?.replace(/^@/, '') ?? ''
@@ -91,7 +91,7 @@ async function assembleClient(directory) {
   copyFileSync('LICENSE', join(directory, 'LICENSE'))
 
   const options = { entryPoints: CLIENT_ENTRY_POINTS, outdir: join(directory, 'dist/bundle') }
-  const { outputs } = await bundleModules({ ...options, plugins: CLIENT_PLUGINS, minifySyntax: true })
+  const { outputs } = await bundleModules({ ...options, minifySyntax: true })
   const dependency = Object.values(outputs)
     .flatMap(({ imports }) => imports)
     .find(({ path, external }) => external && !isBuiltin(path))

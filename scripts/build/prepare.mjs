@@ -11,14 +11,6 @@ const COMPILER = 'node_modules/typescript/bin/tsc'
 const INSTALL_STAMP = 'node_modules/.package-lock.json'
 const BUILD_STAMP = 'dist/.built'
 const BUILD_INPUTS = [
-  'scripts/build/common.mjs',
-  'scripts/build/declarations.mjs',
-  'scripts/build/field-comments.mjs',
-  'scripts/build/library.mjs',
-  'scripts/build/structural-classes.mjs',
-  'scripts/build/ui.mjs',
-  'scripts/build/program.mjs',
-  'scripts/build/licences.mjs',
   'docs/operations/moving-data.md',
   'package.json',
   'tsconfig.build.json',
@@ -43,7 +35,9 @@ if (isAfterInstall && !existsSync(COMPILER)) {
 if (!isAfterInstall && modified(INSTALL_STAMP) < newest(['package-lock.json', 'package.json']))
   run('Installing packages', 'npm ci --no-audit --no-fund --loglevel=error')
 
-const sources = readdirSync('src', { recursive: true }).map((path) => join('src', path))
+const sources = ['src', 'scripts/build'].flatMap((root) =>
+  readdirSync(root, { recursive: true }).map((path) => join(root, path)),
+)
 if (process.argv.includes('--force') || modified(BUILD_STAMP) < newest([...sources, ...BUILD_INPUTS])) {
   rmSync('dist', { recursive: true, force: true })
   run('Building the web UI', process.execPath, ['scripts/build/ui.mjs'])
@@ -52,6 +46,7 @@ if (process.argv.includes('--force') || modified(BUILD_STAMP) < newest([...sourc
   run("Building the client's declarations", process.execPath, ['scripts/build/structural-classes.mjs'])
   run('Building the CLI', process.execPath, ['scripts/build/program.mjs'])
   run('Building the library', process.execPath, ['scripts/build/library.mjs'])
+  run('Building the OpenAPI description', process.execPath, ['scripts/build/openapi/write.mjs'])
   chmodSync('dist/cli/quorate.cjs', 0o755)
   writeFileSync(BUILD_STAMP, '')
 }

@@ -62,7 +62,7 @@ async function bundle(hasDescriptions) {
   return outputFiles[0].text
 }
 
-test('the build turns the comments of fields into descriptions, except for the client', async () => {
+test('the build turns the comments of fields into descriptions, or removes them', async () => {
   const schemas = await import(`data:text/javascript;base64,${Buffer.from(await bundle(true)).toString('base64')}`)
   expect(schemas.MemberAnswer.properties.waitsFor.description).toMatch(/^Explains why [^*\n]+ not reached\.$/)
   expect(schemas.Entry.properties.key.description).toBe('The key, if it is valid UTF-8.')

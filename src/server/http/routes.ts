@@ -10,7 +10,7 @@ import { storeEndpoints } from './admin/stores.ts'
 import { webUiEndpoints } from './admin/web-ui.ts'
 import { leaseEndpoints } from './coordination/leases.ts'
 import { lockEndpoints } from './coordination/locks.ts'
-import { endpoint, type HttpEndpoint } from './endpoint.ts'
+import type { HttpEndpoint } from './endpoint.ts'
 import { changesEndpoint } from './history/changes.ts'
 import { diffEndpoint } from './history/diff.ts'
 import { revertEndpoint } from './history/revert.ts'
@@ -19,22 +19,8 @@ import { keyEndpoints } from './keys/keys.ts'
 import { rangeEndpoints } from './keys/ranges.ts'
 import { txnEndpoint } from './keys/txn.ts'
 import { watchEndpoint } from './keys/watch.ts'
+import { openApiEndpoint } from './openapi.ts'
 import { maskedPath, queryOf, UNKNOWN_ROUTE } from './parsing/target.ts'
-
-const openApiEndpoint = endpoint({
-  method: 'GET',
-  path: '/v1/openapi.json',
-  operationId: 'getOpenApi',
-  summary: 'Read this description',
-  permission: 'none',
-  responses: { 200: { description: 'An OpenAPI 3.1 document', json: { type: 'object' } } },
-  handle({ context, responder, request, reply }) {
-    // Loaded on first use, because building the schemas would slow down startup.
-    responder.whenResolved(request, reply, import('./openapi.ts'), ({ openApiText }) =>
-      responder.jsonText(reply, 200, openApiText(ROUTES, context.services.versions.release)),
-    )
-  },
-})
 
 export const ENDPOINTS: readonly HttpEndpoint[] = [
   ...keyEndpoints,

@@ -30,7 +30,6 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['protocol-handler.ts'],
     ['context.ts'],
     ['commands.ts', 'endpoint.ts'],
-    ['openapi-portable.ts'],
     ['openapi.ts'],
     ['history'],
     ['keys', 'coordination', 'admin'],

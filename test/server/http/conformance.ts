@@ -3,7 +3,7 @@
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { buildApp, type HttpApp, type HttpAppOptions } from '../../../src/server/http/app.ts'
 import type { FlatHeaders, HttpReply, HttpRequest } from '../../../src/server/http/exchange.ts'
-import { exactDescription, openApiText } from '../../../src/server/http/openapi.ts'
+import { exactDescription, openApiText } from '../../../scripts/build/openapi/description.ts'
 import { queryOf } from '../../../src/server/http/parsing/target.ts'
 import { ROUTES } from '../../../src/server/http/routes.ts'
 
@@ -13,7 +13,7 @@ interface DescribedOperation {
 }
 
 const parse = (text: string) => JSON.parse(text.replaceAll('#/components/schemas/', ''))
-const { paths, components } = parse(JSON.stringify(exactDescription(ROUTES, '0'))) as {
+const { paths, components } = parse(JSON.stringify(exactDescription('0'))) as {
   paths: Record<string, Record<string, DescribedOperation>>
   components: { schemas: Record<string, object> }
 }
@@ -21,7 +21,7 @@ const { paths, components } = parse(JSON.stringify(exactDescription(ROUTES, '0')
 const schemas = { ...components.schemas, Problem: { ...components.schemas['Problem'], additionalProperties: false } }
 const LENIENT = { strict: false, validateSchema: false, validateFormats: false }
 const exact = new Ajv2020({ schemas, ...LENIENT })
-export const published = new Ajv2020({ schemas: parse(openApiText(ROUTES, '0')).components.schemas, ...LENIENT })
+export const published = new Ajv2020({ schemas: parse(openApiText('0')).components.schemas, ...LENIENT })
 
 /** Headers for framing, caching and browsers, and those that the description declares for all responses. */
 const GENERAL_HEADER =

@@ -1,6 +1,7 @@
 // The server behaves as its endpoints declare. conformance.ts validates the responses of all HTTP tests.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ENDPOINTS } from '../../../src/server/http/routes.ts'
+import { VERSION } from '../../../src/version.ts'
 import { openAccounts } from './accounts-harness.ts'
 import { published, violationsOf } from './conformance.ts'
 import { compactAt, openApp } from './harness.ts'
@@ -53,7 +54,7 @@ describe('the OpenAPI description', () => {
     const { document } = await describeApi()
     expect(document).toMatchObject({
       openapi: '3.1.0',
-      info: { version: '0.1.0' },
+      info: { version: VERSION },
       components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
       security: [{ token: [] }, {}],
     })

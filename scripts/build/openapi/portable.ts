@@ -1,7 +1,7 @@
 // Restates the exact OpenAPI description in the forms that code generators understand, and leaves room for what later
 // releases may add to responses.
-import { isObject } from '../../lib/objects.ts'
-import { ref } from './parsing/json-fields.ts'
+import { isObject } from '../../../src/lib/objects.ts'
+import { ref } from '../../../src/server/http/parsing/json-fields.ts'
 
 type Part = Readonly<Record<string, unknown>>
 type Rule = (part: Part, path: readonly string[]) => Part
