@@ -9,7 +9,10 @@ import { isRoutine, sourceOf } from '../../src/cli/source-maps.ts'
 
 test('every throw statement maps to the same source location as in Node.js', () => {
   const file = join(import.meta.dirname, '../../dist/cli/main.cjs')
-  const map = new SourceMap(JSON.parse(readFileSync(`${file}.map`, 'utf8')))
+  const json = JSON.parse(readFileSync(`${file}.map`, 'utf8'))
+  const map = new SourceMap(json)
+  // Without this index, the first trace blocks a node.
+  expect(json.x_bases.length).toBeGreaterThan(100)
   const positions = readFileSync(file, 'utf8')
     .split('\n')
     .flatMap((text, line) => [...text.matchAll(/throw new/g)].map(({ index }) => [line, index + 7]))

@@ -9,7 +9,7 @@ const ENTRY_POINTS = [
   /^src\/.*-main\.ts$/,
   /^src\/(?:cli\/quorate\.cts|ui\/app\.ts)$/,
   /^test\/.*(?:\.(?:test|setup)\.ts|-worker\.(?:ts|mjs)|-probe\.cjs)$/,
-  /^scripts\/(?:(?:build|ci|release|simulation|deploy\/chart\/files|release\/try-kubernetes)\/[^/]+|.*\/index\.ts)$/,
+  /^scripts\/(?:(?:build(?:\/openapi)?|ci|release|simulation|deploy\/chart\/files|release\/try-kubernetes)\/[^/]+|.*\/index\.ts)$/,
 ]
 const PRODUCT_ENTRY_POINTS = /^src\//
 

@@ -5,7 +5,6 @@ import { buildApp, type HttpApp, type HttpAppOptions } from '../../../src/server
 import type { FlatHeaders, HttpReply, HttpRequest } from '../../../src/server/http/exchange.ts'
 import { exactDescription, openApiText } from '../../../scripts/build/openapi/description.ts'
 import { queryOf } from '../../../src/server/http/parsing/target.ts'
-import { ROUTES } from '../../../src/server/http/routes.ts'
 
 interface DescribedOperation {
   readonly parameters: readonly { name: string; schema: object }[]
