@@ -71,6 +71,12 @@ describe('a revert', () => {
     expect([exitCode, JSON.parse(stderr).warning]).toEqual([0, expect.stringMatching(`the prefix ${prefix}$`)])
   })
 
+  it('diff gives the same advice', async () => {
+    expect(await quorate('diff app --since r1')).toMatchObject(ends(0, /^warning: .* the prefix app\/\n/))
+    for (const name of ['app/both', 'never'])
+      expect(await quorate(`diff ${name} --since r1`)).toMatchObject(ends(0, /^since/))
+  })
+
   it.each(['app/both', 'app/was', 'never', 'app/ --except app/counters/ app/both app/was app/never'])(
     'of %s does not warn',
     async (words) => expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(0, /^$/)),
@@ -107,6 +113,11 @@ describe('backup', () => {
   it.each(['gs://b/p/', 'S3://b/', 's3:/b/', 'file:///b/', 'az://b --all-stores'])('rejects %s', async (target) => {
     expect(await quorate(`backup ${target}`)).toMatchObject(ends(2, /only supported URL/))
     expect(readdirSync('.')).not.toContain(target.split('/')[0])
+  })
+
+  it('warns that a destination in the form of scp is local', async () => {
+    expect(await quorate('backup ada@nas:today')).toMatchObject(ends(0, /^warning: .* local path.*\n$/))
+    expect(await quorate('backup ./ada@nas:today')).toMatchObject(ends(0, /^$/))
   })
 
   it('a node with such a URL starts, but warns', () => {
@@ -150,6 +161,7 @@ describe('if the output fails', () => {
 
   beforeAll(async () => {
     writeFileSync('export', '{"imported":"1"}')
+    writeFileSync('job.mjs', 'export const map = () => []\nexport const reduce = () => {}\n')
     writeFileSync('pruned', '{"p/a":"1"}')
     for (const line of ['put a text', 'put none-listed 1', 'backup backup']) await quorate(line)
   })
@@ -163,6 +175,7 @@ describe('if the output fails', () => {
     'compact 1',
     'transfer-leader n1',
     'lock held',
+    'mapreduce job.mjs export --output result',
     'restore backup --data-dir restored --name n1 --copy',
   ])('%s reports whether it may have changed something', async (line) => {
     expect(await failureOf(line)).toEqual(READS.test(line) ? [1, 'not-applied'] : [6, 'unknown'])

@@ -3,6 +3,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander'
 import { isUnsupportedUrl } from '../../lib/url.ts'
 import { processIo, type DataIo } from '../shared/data-io.ts'
 import { storeName, withCommonOptions, withConnectionOptions } from '../shared/data-options.ts'
+import { warnOfMistake } from '../shared/output.ts'
 import { location } from '../shared/usage-errors.ts'
 import type { ArchiveCommandOptions } from './archive.ts'
 import type { BackupOptions } from './backup.ts'
@@ -85,6 +86,12 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
       'with --all-stores: a directory with a file STORE.token for each store with accounts',
     )
   withCommonOptions(withBucketOptions(create)).action(async (target: string, options: BackupOptions) => {
+    if (/^[\w.-]+@(?:[a-z][\w.-]*|(?:\d+\.){3}\d+):/i.test(target))
+      await warnOfMistake(
+        io,
+        options,
+        `${target} is used as a local path; to use ssh, back up to - and pipe the output`,
+      )
     if (options.allStores === true) return (await import('./all-stores.ts')).backupAllStores(io, target, options)
     if (options.storeTokens !== undefined) create.error('error: --store-tokens requires --all-stores', { exitCode: 2 })
     const { backup } = await import('./backup.ts')

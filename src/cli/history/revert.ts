@@ -48,8 +48,12 @@ async function run(context: CommandContext, name: string | undefined, options: R
   const keys = historyTarget(name, options)
   const outside = except?.filter((entry) => !canMatch(entry, keys)) ?? []
   const { preview, warning } = await plan(context, keys, options)
-  const inside = except?.filter((entry) => canMatch(entry, keys)) ?? []
-  for (const text of await missingSlashWarnings(context, keys, inside, preview)) await warnOfMistake(io, options, text)
+  const excludedKeys = except?.filter((entry) => canMatch(entry, keys) && !entry.endsWith('/')) ?? []
+  const reverted = preview.keys.map(({ key }) => key)
+  const mistakes = await ('key' in keys
+    ? missingSlashWarnings(context, 'revert', [keys.key], reverted)
+    : missingSlashWarnings(context, 'exclude', excludedKeys, preview.excluded))
+  for (const text of mistakes) await warnOfMistake(io, options, text)
   const batches = warning === undefined ? undefined : true
   if (json !== true) {
     const warnings = outside.map(outsideText).join('')

@@ -77,6 +77,7 @@ const HINTS: Hints = {
   UNAVAILABLE: NO_NODE,
   CONNECTION_LOST: NO_NODE,
   NO_LEADER: NO_MAJORITY,
+  INTERNAL: "the node's log has the cause, and quorate doctor may name it too",
   NOT_READY: 'the node is starting or behind; quorate doctor shows why',
   TIMEOUT: LATER,
   OVERLOADED: LATER,

@@ -88,3 +88,9 @@ test('the remedies of doctor work, and do not change the members of main', async
   const output = findings.replace('DIRECTORY', directory)
   expect(await paste(output, /quorate (.*) from cron/, '--store-tokens', directory)).toMatch(/^main: .*\norders: /)
 })
+
+test.each(['create spare --on n1', 'drop spare --yes'])('store %s exits with 6 if its output fails', async (line) => {
+  const stdout = { write: (text, done) => done(text === '' ? null : new Error('no space left')), on() {}, off() {} }
+  const flags = ['--endpoints', cluster.machines[0].url, '--timeout', '30s']
+  expect(await run(['store', ...line.split(' '), ...flags], { stdout })).toMatchObject({ exitCode: 6 })
+})
