@@ -41,6 +41,8 @@ interface PlannedChange {
 /** The size of a change in a transaction apart from its key and its put, and room for the note. */
 const OVERHEAD_BYTES = { change: 32, transaction: 4_096 } as const
 
+type PrunePhase = 'planning' | 'writing' | 'committing' | 'verifying'
+
 export class ImportPruner {
   readonly result: PruneResult
   readonly #io: DataIo
@@ -50,8 +52,7 @@ export class ImportPruner {
   readonly #diff: ImportDiff | undefined
   readonly #wanted = new Map<KeyString, WantedKey>()
   readonly #plan = new Map<KeyString, PlannedChange>()
-  #checkedCount = 0
-  #selectedCount = 0
+  #phase: PrunePhase = 'planning'
 
   constructor(io: DataIo, client: Client, rules: WriteRules, prefix: KeyString, diff: ImportDiff | undefined) {
     this.result = new PruneResult(prefix)
@@ -62,17 +63,34 @@ export class ImportPruner {
     this.#diff = diff
   }
 
+  /** Where a failed run has stopped. */
+  get phase(): PrunePhase {
+    return this.#phase
+  }
+
+  /** `write` reads the file again, and resolves when the entries that `selects` accepts have been written. */
+  async run(
+    source: ImportSource,
+    write: (total: number, selects: (entry: ImportedEntry) => boolean) => Promise<void>,
+  ): Promise<void> {
+    const total = await this.#makePlan(source)
+    this.#phase = 'writing'
+    let position = 0
+    await write(total, (entry) => this.#selects(entry, position++))
+    if (position !== total) throw changedFile()
+    this.#phase = 'committing'
+    await this.#commitRest()
+    this.#phase = 'verifying'
+    if (!this.#rules.isDryRun) await this.#verify()
+  }
+
   /** Plans the changes, and resolves with the file's number of entries. Throws unless it can replace the prefix. */
-  async prepare(source: ImportSource): Promise<number> {
+  async #makePlan(source: ImportSource): Promise<number> {
+    let total = 0
     await source.checkComplete((entry) => {
       const item = this.#itemOf(entry)
       const hasTtl = item.ttlMs !== undefined
-      this.#wanted.set(item.name, {
-        position: this.#checkedCount++,
-        digest: digestOf(entry),
-        hasTtl,
-        bytes: item.bytes,
-      })
+      this.#wanted.set(item.name, { position: total++, digest: digestOf(entry), hasTtl, bytes: item.bytes })
     })
     const { result } = this
     const { timeoutMs, signal } = this.#rules
@@ -90,29 +108,24 @@ export class ImportPruner {
       this.#plan.set(name, { name, stored: { revision, lease, contentType }, before: this.#diff && entry })
     })
     result.isAtomic = this.#plan.size <= WIRE_LIMITS.txnOperationsMax && bytes <= COMMAND_BYTES_MAX
-    return this.#checkedCount
+    return total
   }
 
-  /** Takes the second reading of the file. Returns the entries to write now, which are none if the change is atomic. */
-  select(entries: readonly ImportedEntry[]): readonly ImportedEntry[] {
-    return entries.filter((entry) => {
-      const position = this.#selectedCount++
-      const item = this.#itemOf(entry)
-      const [wanted, change] = [this.#wanted.get(item.name), this.#plan.get(item.name)]
-      if (wanted === undefined || wanted.position < position) throw changedFile()
-      if (wanted.position > position || change === undefined) return false
-      if (wanted.digest !== digestOf(entry)) throw changedFile()
-      if (this.result.isAtomic) change.item = item
-      else this.#plan.delete(item.name)
-      return !this.result.isAtomic
-    })
+  /** Takes an entry of the second reading. Returns whether to write it now, which an atomic change never does. */
+  #selects(entry: ImportedEntry, position: number): boolean {
+    const item = this.#itemOf(entry)
+    const [wanted, change] = [this.#wanted.get(item.name), this.#plan.get(item.name)]
+    if (wanted === undefined || wanted.position < position) throw changedFile()
+    if (wanted.position > position || change === undefined) return false
+    if (wanted.digest !== digestOf(entry)) throw changedFile()
+    if (this.result.isAtomic) change.item = item
+    else this.#plan.delete(item.name)
+    return !this.result.isAtomic
   }
 
-  /** Commits the rest of the plan. Call it only after the selected entries have been written. */
-  async apply(): Promise<void> {
+  async #commitRest(): Promise<void> {
     const changes = [...this.#plan.values()]
-    const lacksEntry = changes.some(({ name, item }) => item === undefined && this.#wanted.has(name))
-    if (lacksEntry || this.#selectedCount !== this.#checkedCount) throw changedFile()
+    if (changes.some(({ name, item }) => item === undefined && this.#wanted.has(name))) throw changedFile()
     const progress = new ProgressLine(this.#io.stderr, { verb: 'deleted', unit: 'keys', total: changes.length })
     try {
       for (let at = 0; at < changes.length; at += WIRE_LIMITS.txnOperationsMax) {
@@ -125,7 +138,7 @@ export class ImportPruner {
   }
 
   /** Records what other clients have changed meanwhile. A key of the file may have expired. */
-  async verify(): Promise<void> {
+  async #verify(): Promise<void> {
     await this.#compare(undefined, (name, entry) => {
       const wanted = this.#wanted.get(name)
       if (wanted === undefined) this.#keep(name, entry)

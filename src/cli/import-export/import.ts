@@ -69,30 +69,34 @@ async function run(
     pruner?.result.written.set(item.name, effectsOf(item, item.before))
     diff?.add(item.name, item.before, item.entry)
   })
-  let state = 'the prefix is only partly updated'
-  try {
-    const total = await (pruner?.prepare(source) ?? source.check(options.incomplete === true))
-    if (pruner !== undefined && options.json !== true) await announce(io, pruner.result, options)
+  /** Resolves with what the input lacks, if it is incomplete. */
+  const writeInput = async (total: number | undefined, selects?: (entry: ImportedEntry) => boolean) => {
     const overlap = new OverlapFinder()
-    const end = await copy(io, source, total, writer, (entries) => {
+    const { incompleteness, warning, flattening } = await copy(io, source, total, writer, (entries) => {
       overlap.add(entries, rules.prefix?.from)
-      return pruner?.select(entries) ?? entries
+      return selects === undefined ? entries : entries.filter(selects)
     })
-    const { incompleteness: lack, warning, flattening } = end
     const nested = flattening === undefined ? [] : await nestedWarnings(client, rules, flattening, pruned)
     for (const text of [warning, overlap.warning, ...nested]) if (text !== undefined) await warn(io, options, text)
-    if (pruner === undefined) return await report(io, writer, diff, options, lack && `${source.name} ${lack}`)
-    pruner.result.equal += writer.equal
-    await pruner.apply()
-    state = 'all changes were written, but the result was not checked'
-    if (!rules.isDryRun) await pruner.verify()
+    return incompleteness && `${source.name} ${incompleteness}`
+  }
+  try {
+    if (pruner === undefined) {
+      const lack = await writeInput(await source.check(options.incomplete === true))
+      return await report(io, writer, diff, options, lack)
+    }
+    await pruner.run(source, async (total, selects) => {
+      if (options.json !== true) await announce(io, pruner.result, options)
+      await writeInput(total, selects)
+      pruner.result.equal += writer.equal
+    })
     return await reportPruned(io, pruner.result, diff, options)
   } catch (error) {
     await writer.settled()
     const changes = pruner === undefined ? writer.written : pruner.result.written.size + pruner.result.deleted.length
     // A write may have been in flight when the import was interrupted.
     if (!rules.isDryRun && (changes > 0 || signal.aborted)) recordChange(io)
-    if (pruner !== undefined) await reportPartial(io, pruner.result, state, options)
+    if (pruner !== undefined) await reportPartial(io, pruner, options)
     throw importFailure(error, changes, signal)
   } finally {
     await client.close()
@@ -220,11 +224,15 @@ async function reportPruned(
   return EXIT.notApplied
 }
 
-async function reportPartial(io: DataIo, result: PruneResult, state: string, options: ImportOptions): Promise<void> {
+async function reportPartial(io: DataIo, { result, phase }: ImportPruner, options: ImportOptions): Promise<void> {
   const revert = result.revertCommand(options)
   if (revert === undefined) return
   // The command fails anyway, and the undo matters more than this list.
   if (options.json !== true) await write(io.stdout, `${result.lines().join('\n')}\n`).catch(ignoreOutputError)
+  const state =
+    phase === 'verifying'
+      ? 'all changes were written, but the result was not checked'
+      : 'the prefix is only partly updated'
   await warn(io, options, `${state}. ${UNDO} ${revert}`)
 }
 
