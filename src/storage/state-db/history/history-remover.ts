@@ -16,7 +16,8 @@ import type { Clock, Timer } from '../../../node/ports.ts'
 import { BackgroundThrottle } from '../../background-throttle.ts'
 import { HistoryWalk, type WalkBounds, type WalkOptions } from './history-walk.ts'
 import { PartitionMeter, type PartitionLimits } from './partition-rule.ts'
-import { samplesOf, SpaceReclaimer, type ReclaimerOptions, type RecordSample } from './space-reclaimer.ts'
+import { samplesOf, type RecordSample } from './garbage-estimate.ts'
+import { SpaceReclaimer, type ReclaimerOptions } from './space-reclaimer.ts'
 import { VersionSweep, type SweepOptions } from './version-sweep.ts'
 import type { Generation, HistoryRemoval } from '../table/table.ts'
 
@@ -80,7 +81,7 @@ export class HistoryRemover {
   async rotatePartition({ meta, changes, flushed, records }: Generation): Promise<void> {
     const { engine, onFailure } = this.#options
     if (meta === undefined || records === undefined) return
-    this.#reclaimer.added(records.bytes)
+    this.#reclaimer.compactor.added(records.bytes)
     const latest = engine.partitions.at(-1)!
     const revision = meta.revision + 1
     // If LevelDB lost the end of its log, entries older than the latest partition are applied again.
@@ -121,7 +122,7 @@ export class HistoryRemover {
   #wake(): void {
     if (this.#throttle.isStopped || this.#running !== undefined) return
     if (this.#next !== undefined || this.#isSweepDue) this.#running = this.#run()
-    else if (this.#reclaimer.surveyedBelow < this.#limit)
+    else if (this.#reclaimer.garbage.surveyedBelow < this.#limit)
       this.#smallPortionTimer ??= this.#options.clock.after(SMALL_PORTION_DELAY_MS, () => this.#removeSmallPortion())
   }
 
@@ -180,7 +181,8 @@ export class HistoryRemover {
     const partitionEnd = partitions[at + 1]?.from ?? Infinity
     const end = Math.min(partitionEnd, this.#limit)
     if (partitions[at]!.hasOwnDatabase) return end === partitionEnd ? { from, end, isDropped: true } : undefined
-    const { surveyedBelow, defersDeletions, awaitedProgress } = this.#reclaimer
+    const { defersDeletions, awaitedProgress } = this.#reclaimer
+    const { surveyedBelow } = this.#reclaimer.garbage
     // Deferring the end of a partition would keep the next one from being dropped.
     const isSurvey = defersDeletions && end < partitionEnd && !this.#sweep.isRequested
     const isRepeatDue = from < (isSurvey ? awaitedProgress : surveyedBelow)
@@ -215,7 +217,7 @@ export class HistoryRemover {
     for await (const changes of new HistoryWalk({ ...this.#options, remove }, bounds).slices()) {
       // `compact` and a full disk wait for the deferred deletions, so those get only the shortest pause.
       const isUrgent =
-        bounds.end <= this.#reclaimer.surveyedBelow && (this.#sweep.isRequested || this.#reclaimer.isSpaceLow)
+        bounds.end <= this.#reclaimer.garbage.surveyedBelow && (this.#sweep.isRequested || this.#reclaimer.isSpaceLow)
       await this.#pause(changes, isUrgent ? 0 : clock.now() - began.atMs, changesPerMs)
       if (this.#throttle.isStopped) return
       const next = sample()
@@ -223,7 +225,7 @@ export class HistoryRemover {
       began = next
     }
     if (!isSurvey) this.#progress = bounds.end
-    this.#reclaimer.walked(bounds.end, obsolete)
+    this.#reclaimer.garbage.walked(bounds.end, obsolete)
     if (isSurvey) this.#reclaimer.check()
   }
 
