@@ -7,7 +7,7 @@ import { CorruptionError } from './errors.ts'
 import type { DirectoryIdentity } from './identity-file.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 import { readSmallFile } from './small-file.ts'
-import { removeFolder } from './state-db/disk/leveldb-engine.ts'
+import { removeFolder } from './state-db/disk/leveldb-partitions.ts'
 import { PointerFile } from './state-db/disk/pointer-file.ts'
 import { StateCorruptionError, StateDirectoryError } from './state-db/format/errors.ts'
 

@@ -5,7 +5,8 @@ import type { FileSystem } from '../file-system.ts'
 import { nodeFileSystem } from '../node-file-system.ts'
 import { LEVELDB_MAPS_FILES } from '../../platform/files.ts'
 import type { EngineStore } from './disk/engine.ts'
-import { LEVELDB_DEFAULTS, LevelDbStore, MAPPED_FILES_MAX, type LevelDbOptions } from './disk/leveldb-engine.ts'
+import { LEVELDB_DEFAULTS, MAPPED_FILES_MAX, type LevelDbOptions } from './disk/leveldb-options.ts'
+import { LevelDbStore } from './disk/leveldb-store.ts'
 import { PARTITION_LIMITS } from './history/partition-rule.ts'
 import type { RowDigest } from './disk/rows.ts'
 import type { RecordDigest } from './snapshots/state-check.ts'
@@ -14,7 +15,7 @@ import { openStateDirectory } from './state-storage.ts'
 import type { TornStateOptions } from './torn-state.ts'
 import { keepFilesUnmapped } from './disk/unmapped-files.ts'
 
-export { openFileShare, staggeredBufferSize } from './disk/leveldb-engine.ts'
+export { openFileShare, staggeredBufferSize } from './disk/leveldb-options.ts'
 export { SnapshotStreamError, StateCorruptionError, StateDirectoryError } from './format/errors.ts'
 
 const MiB = 1024 * 1024

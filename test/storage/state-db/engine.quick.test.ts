@@ -12,11 +12,8 @@ import {
   type EngineStore,
 } from '../../../src/storage/state-db/disk/engine.ts'
 import { recordKey, recordsAfter, revisionOf } from '../../../src/storage/state-db/format/keys.ts'
-import {
-  LEVELDB_DEFAULTS,
-  LevelDbStore,
-  staggeredBufferSize,
-} from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { LEVELDB_DEFAULTS, staggeredBufferSize } from '../../../src/storage/state-db/disk/leveldb-options.ts'
+import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 
 const directories: string[] = []

@@ -1,5 +1,5 @@
 // Tests copying a LevelDB database that is written to between copies and compacts continuously.
-import { existsSync, promises as fs } from 'node:fs'
+import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { ClassicLevel } from 'classic-level'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -8,12 +8,14 @@ import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter.ts'
 import { scanRows, type Engine } from '../../../src/storage/state-db/disk/engine.ts'
 import { copyDatabase, prepareDatabaseCopy } from '../../../src/storage/state-db/disk/leveldb-copy.ts'
-import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { LEVELDB_DEFAULTS } from '../../../src/storage/state-db/disk/leveldb-options.ts'
+import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
 import { currentManifest, logRecords, readVersion } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
 import { readIntactVersion } from '../../../src/storage/state-db/disk/torn-manifest.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { GROWING, overwrite, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'
 import { levelFixture, transfer } from './support.ts'
+import { skipWithout } from '../../support/systems.ts'
 
 const CASES = casesOf('20261221')
 const directories: string[] = []
@@ -213,7 +215,8 @@ it.each(['writes', 'writes and a rewrite'])('%s complete while a snapshot links 
 
 const OTHER_FILE_SYSTEM = '/dev/shm'
 
-it.skipIf(!existsSync(OTHER_FILE_SYSTEM))('copies files that cannot be hard-linked', async () => {
+it('copies files that cannot be hard-linked', async (context) => {
+  skipWithout(context, OTHER_FILE_SYSTEM)
   const directory = await directoryIn(tmpdir())
   const store = storeIn(directory)
   const engine = await store.open(1, 'new')

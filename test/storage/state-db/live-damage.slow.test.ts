@@ -1,7 +1,7 @@
 // After a failed copy, a state counts as damaged only if its own files are. It keeps working in either case.
 import { promises as fs } from 'node:fs'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
 import { currentManifest, logRecords } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
 import { findLiveDamage } from '../../../src/storage/state-db/disk/live-damage.ts'
 import { GROWING, overwrite, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'

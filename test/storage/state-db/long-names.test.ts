@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
-import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { LEVELDB_DEFAULTS } from '../../../src/storage/state-db/disk/leveldb-options.ts'
+import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
 
 const KEYS = 5_000
 const STEP = 250

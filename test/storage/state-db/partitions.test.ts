@@ -8,7 +8,8 @@ import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { scanRows, type EngineStore, type StateEngine } from '../../../src/storage/state-db/disk/engine.ts'
 import { recordKey, recordsAfter, revisionOf } from '../../../src/storage/state-db/format/keys.ts'
-import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { LEVELDB_DEFAULTS } from '../../../src/storage/state-db/disk/leveldb-options.ts'
+import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
 import { FIRST_PARTITION } from '../../../src/storage/state-db/disk/partitioned-engine.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import {

@@ -4,8 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
-import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { LEVELDB_DEFAULTS } from '../../../src/storage/state-db/disk/leveldb-options.ts'
+import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
 import { keepFilesUnmapped } from '../../../src/storage/state-db/disk/unmapped-files.ts'
+import { skipWithout } from '../../support/systems.ts'
 
 let directory = ''
 beforeEach(() => {
@@ -35,7 +37,9 @@ async function mappedByReading(name: string): Promise<readonly string[]> {
   return mapped
 }
 
-describe.skipIf(!existsSync('/proc/self/maps'))('LevelDB files', () => {
+describe('LevelDB files', () => {
+  beforeEach((context) => skipWithout(context, '/proc/self/maps'))
+
   it('are not mapped once the mappings are exhausted, which is retryable and idempotent', async () => {
     expect(await mappedByReading('before')).toHaveLength(1)
 
