@@ -5,6 +5,7 @@ import { Client } from '../../src/client/index.ts'
 import { openGateway } from '../../test/support/gateway.ts'
 import { RealCluster } from '../../test/support/real-cluster.ts'
 import { parseCommandLine } from '../command-line.ts'
+import { tryAccessibility } from './try-ui/accessibility.ts'
 import { ACCOUNTS } from './try-ui/accounts.ts'
 import { fill, load } from './try-ui/content.ts'
 import { EDITING } from './try-ui/editing.ts'
@@ -71,6 +72,7 @@ try {
   await take(ACCOUNTS, session, faults)
   await page.close()
   await tryStores(browser)
+  await tryAccessibility(browser)
 } finally {
   await browser.close()
   await client.close().catch(() => {})

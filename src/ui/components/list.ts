@@ -81,7 +81,7 @@ export function List<T>(props: Props<T>) {
     <div
       class="list"
       ref=${box}
-      role="listbox"
+      role=${items.length === 0 ? 'group' : 'listbox'}
       tabindex="0"
       data-home
       aria-label=${label}

@@ -8,5 +8,5 @@ interface Props {
 }
 
 export const Page = ({ label, children }: Props) => html`
-  <section class="page" aria-label=${label} tabindex="-1" data-home>${children}</section>
+  <section class="page" aria-label=${label} tabindex="0" data-home>${children}</section>
 `
