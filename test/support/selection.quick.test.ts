@@ -5,12 +5,14 @@ import { ESSENTIAL_CLUSTER_TESTS, filesOf, find, tagged, under } from './selecti
 
 const SHARES = [1, 2, 3, 4].map((share) => `share-${share}`)
 
-test('npm test and the shares together run every case once', () => {
+test('each share runs the fixed cases, and together they run every other case once', () => {
   const cases = Array.from({ length: 11 }, (_, at) => at)
-  expect(['quick', ...SHARES].flatMap((mode) => rotating(cases, 2, mode)).sort((a, b) => a - b)).toEqual(cases)
+  const shares = SHARES.map((mode) => rotating(cases, 2, mode))
+  for (const share of shares) expect(share.slice(0, 2)).toEqual([0, 1])
+  expect(shares.flatMap((share) => share.slice(2)).sort((a, b) => a - b)).toEqual(cases.slice(2))
 })
 
-test('they run every file that is not weekly', () => {
+test('npm test and the shares run every file that is not weekly', () => {
   expect(new Set(['quick', ...SHARES].flatMap(filesOf))).toEqual(
     new Set(find(['test/**/*.test.ts'], [tagged('weekly')])),
   )

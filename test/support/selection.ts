@@ -9,11 +9,8 @@ export const find = (patterns: readonly string[], ignore: readonly string[] = []
 export const under = (...directories: string[]): string[] =>
   directories.map((directory) => `test/${directory}/**/*.test.ts`)
 
-/** Tags precede `.test.ts`, as in `misuse.isolated.quick.test.ts`. */
+/** Tags precede `.test.ts`, as in `NAME.isolated.quick.test.ts`. */
 export const tagged = (tag: 'quick' | 'slow' | 'weekly' | 'isolated'): string => `test/**/*.${tag}.{*.,}test.ts`
-
-/** These run in every mode, and select their seeds with `rotating`. */
-const SEEDS = find(['test/system/simulation/{,etcd/}seeds.test.ts'])
 
 /** `npm test` runs the core, and the code that runs only after a fault or under overload. Tags mark the exceptions. */
 const QUICK = find(
@@ -21,7 +18,7 @@ const QUICK = find(
     ...under('api', 'conventions', 'kv', 'lib', 'node', 'raft', 'stores', 'storage/wal', 'transport'),
     ...under('server/budget', 'server/config', 'scripts/docs'),
     'test/storage/*.test.ts',
-    'test/storage/state-db/{distrust-codec,verify}.test.ts',
+    'test/storage/state-db/distrust-codec.test.ts',
     'test/server/restart-policy.test.ts',
     'test/system/mutation/patches.test.ts',
     tagged('quick'),
@@ -41,7 +38,7 @@ export const ESSENTIAL_CLUSTER_TESTS = [
 export function filesOf(mode: string): readonly string[] {
   const all = find(['test/**/*.test.ts'], [tagged('weekly')])
   if (runsAllCases(mode)) return all
-  if (mode === 'quick') return [...QUICK, ...SEEDS]
+  if (mode === 'quick') return QUICK
   const others = find(under('system/cluster'), [...ESSENTIAL_CLUSTER_TESTS, tagged('quick'), tagged('weekly')])
   return [...all.filter((file) => !QUICK.includes(file) && !others.includes(file)), ...rotating(others, 0, mode)]
 }

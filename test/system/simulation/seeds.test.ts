@@ -1,5 +1,5 @@
-// Runs seeds of the simulation, of which `npm test` includes the first few. All invariants must hold and every history
-// must be linearizable. A failure reports its seed, which `npm run simulate -- --seed N --trace` replays.
+// Runs seeds of the simulation. All invariants must hold and every history must be linearizable. A failure reports its
+// seed, which `npm run simulate -- --seed N --trace` replays.
 import { describe, expect, it } from 'vitest'
 import { rotating, runsAllCases } from '../../support/cases.ts'
 import { seedsOr } from '../../support/seed.ts'
@@ -7,7 +7,7 @@ import { expectPassed } from './expect-passed.ts'
 import { runSeed } from './run-seed.ts'
 import { addCounts } from './situations.ts'
 
-const SEEDS = rotating(seedsOr(24), 1)
+const SEEDS = rotating(seedsOr(24))
 
 /** Seeds that concentrate on membership changes. */
 const CHANGES = rotating(seedsOr(24), 1)

@@ -16,7 +16,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     patches: [
       src('kv/tables/coordination-tables.ts', 'this.sessions.loadResults(session, page)', 'void [session, page]'),
     ],
-    suites: ['test/kv/state-machine-model.test.ts', 'test/node/cluster-locks.slow.test.ts'],
+    suites: ['test/kv/state-machine-model.slow.test.ts', 'test/node/cluster-locks.slow.test.ts'],
   },
   {
     id: 'A3b',
@@ -40,7 +40,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     id: 'A5b',
     what: 'a scan in a transaction returns its own puts in Set order',
     patches: [src('kv/execution/txn.ts', 'due.length)].sort(order)', 'due.length)]')],
-    suites: ['test/kv/state-machine-model.test.ts', 'test/kv/txn.test.ts'],
+    suites: ['test/kv/state-machine-model.slow.test.ts', 'test/kv/txn.slow.test.ts'],
   },
   {
     id: 'A7',
@@ -90,7 +90,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
         '      yield* this.#removeLease',
       ),
     ],
-    suites: ['test/kv/coordination.test.ts', 'test/kv/state-machine-model.test.ts'],
+    suites: ['test/kv/coordination.test.ts', 'test/kv/state-machine-model.slow.test.ts'],
   },
   {
     id: 'A15',
@@ -115,7 +115,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     id: 'A32',
     what: 'a silent waiter keeps its turn for its whole TTL',
     patches: [src('kv/tables/lock-table.ts', 'expiresAtMs - ttlMs + WAITER_SILENCE_MS', 'expiresAtMs')],
-    suites: ['test/kv/state-machine-model.test.ts'],
+    suites: ['test/kv/state-machine-model.slow.test.ts'],
   },
   {
     id: 'A33',
@@ -133,7 +133,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
         'if (held === undefined || held !== undefined)',
       ),
     ],
-    suites: ['test/storage/state-db/state-db.quick.test.ts'],
+    suites: ['test/storage/state-db/state-db.test.ts'],
     narrowedTo: 'asks for the pointer alone',
   },
   {
@@ -167,7 +167,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     id: 'A22',
     what: 'a limited read in a transaction returns too few keys after individual deletions',
     patches: [src('kv/execution/txn-plan.ts', 'KV_LIMITS.commandKeysMax : 1\n', 'KV_LIMITS.commandKeysMax : 0\n')],
-    suites: ['test/kv/txn.test.ts'],
+    suites: ['test/kv/txn.slow.test.ts'],
   },
   {
     id: 'A23',
@@ -205,7 +205,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     id: 'A26',
     what: 'an ordered read in a transaction fetches no values for keys that move into its limit',
     patches: [src('kv/execution/txn-plan.ts', 'find.limit + this.#operations', 'find.limit')],
-    suites: ['test/kv/txn.test.ts'],
+    suites: ['test/kv/txn.slow.test.ts'],
   },
   {
     id: 'A28',

@@ -4,7 +4,7 @@ import type { Bug, Patch } from '../bug.ts'
 const core = (file: string, find: string, replace: string): Patch => ({ file: `src/raft/${file}`, find, replace })
 
 const DIVERGENCE = 'test/raft/divergence.test.ts'
-const IN_A_CLUSTER = 'test/node/divergence.test.ts'
+const IN_A_CLUSTER = 'test/node/divergence.slow.test.ts'
 const NO_OLD_COPIES = 'none of its members starts from an old copy of its disk'
 
 export const DIVERGENCE_BUGS: readonly Bug[] = [

@@ -53,7 +53,7 @@ export const HTTPS_BUGS: readonly Bug[] = [
         replace: 'false',
       },
     ],
-    suites: ['test/client/discovery.quick.test.ts'],
+    suites: ['test/client/discovery.test.ts'],
     beyondSimulation,
   },
 ]

@@ -6,7 +6,7 @@ const node = (file: string, find: string, replace: string): Patch => ({ file: `s
 /** Simulated clusters under faults. About half of the seeds change the membership. */
 const SIMULATION = ['test/system/simulation/seeds.test.ts']
 
-const BAD_MOMENTS = ['test/node/member-change-failures.test.ts']
+const BAD_MOMENTS = ['test/node/member-change-failures.slow.test.ts']
 
 export const MEMBER_BUGS: readonly Bug[] = [
   {

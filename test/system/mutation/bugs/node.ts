@@ -20,7 +20,7 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'R11',
     what: 'a read-only transaction is served without a read index',
     patches: [src('node/reads/read-only-txns.ts', "consistency: 'linearizable'", "consistency: 'stale'")],
-    suites: ['test/node/read-only-txns.test.ts'],
+    suites: ['test/node/read-only-txns.slow.test.ts'],
     narrowedTo: 'partitioned',
   },
   {
@@ -109,7 +109,7 @@ export const NODE_BUGS: readonly Bug[] = [
     patches: [
       src('node/writes/space-guard.ts', "freeBytes >= this.#reserveBytes ? 'enough'", "freeBytes >= 0 ? 'enough'"),
     ],
-    suites: ['test/node/disk-space.test.ts'],
+    suites: ['test/node/disk-space.slow.test.ts'],
   },
   {
     id: 'N1',
@@ -167,7 +167,7 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'H8b',
     what: 'a node reports a proposed write that timed out as not applied',
     patches: [src('node/writes/pending-write.ts', '  if (isProposed(write)) {', '  if (false) {')],
-    suites: ['test/node/writes.test.ts'],
+    suites: ['test/node/writes.slow.test.ts'],
   },
   {
     id: 'H9',
@@ -196,7 +196,7 @@ export const NODE_BUGS: readonly Bug[] = [
         '        return this.#requeue(submission)',
       ),
     ],
-    suites: ['test/node/writes.test.ts'],
+    suites: ['test/node/writes.slow.test.ts'],
   },
   {
     id: 'H15',
@@ -230,6 +230,6 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'D8c',
     what: 'a leader that is low on disk space keeps leading, and rejects writes that others could store',
     patches: [src('node/quorate-node.ts', '    void this.#automaticTransfer.check()\n', '')],
-    suites: ['test/node/disk-space.test.ts'],
+    suites: ['test/node/disk-space.slow.test.ts'],
   },
 ]

@@ -4,7 +4,7 @@ import type { Bug } from '../bug.ts'
 const CONTEXT = 'src/node/request-context.ts'
 const HTTP = 'test/server/http/permissions.test.ts'
 const ETCD = 'test/server/etcd/permissions.test.ts'
-const CHECKS = 'test/node/permission-checks.test.ts'
+const CHECKS = 'test/node/permission-checks.slow.test.ts'
 const beyondSimulation = 'its clients have no restricted accounts'
 
 export const PERMISSION_BUGS: readonly Bug[] = [

@@ -6,7 +6,7 @@ const core = (file: string, find: string, replace: string): Patch => ({ file: `s
 const GOLDEN = 'test/raft/golden.test.ts'
 const RANDOM = 'test/raft/random.slow.test.ts'
 const ELECTION = 'test/raft/election.test.ts'
-const FAILOVER = 'test/raft/failover.test.ts'
+const FAILOVER = 'test/raft/failover.slow.test.ts'
 const REPLICATION = 'test/raft/replication.test.ts'
 const READS = 'test/raft/reads.test.ts'
 const EXPLORATION = 'test/raft/exploration/exploration.test.ts'

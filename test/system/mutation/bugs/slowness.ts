@@ -5,7 +5,7 @@ const src = (file: string, find: string, replace: string): Patch => ({ file: `sr
 
 const SLOW_SEEDS = 'test/system/simulation/slow/seeds.test.ts'
 const HEALTH = 'test/node/health.slow.test.ts'
-const CORE = 'test/raft/slowness.test.ts'
+const CORE = 'test/raft/slowness.slow.test.ts'
 
 export const SLOWNESS_BUGS: readonly Bug[] = [
   {
@@ -61,6 +61,6 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
     id: 'N10',
     what: 'the election timeout ignores the pauses of a throttled leader',
     patches: [src('node/driver/election-timeout.ts', 'PAUSE_WEIGHT = 3', 'PAUSE_WEIGHT = 0')],
-    suites: ['test/node/election-timeout.test.ts'],
+    suites: ['test/node/election-timeout.slow.test.ts'],
   },
 ]

@@ -15,7 +15,7 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
     id: 'M38',
     what: 'after each quorum check, the leader finds no transfer target',
     patches: [src('raft/progress.ts', 'return this.silentTicks <= timeoutTicks', 'return this.isHeard')],
-    suites: ['test/node/leadership-transfer.test.ts'],
+    suites: ['test/node/leadership-transfer.slow.test.ts'],
   },
   {
     id: 'S9',

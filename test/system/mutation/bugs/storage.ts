@@ -10,13 +10,13 @@ const state = (file: string, find: string, replace: string): Patch => ({
 
 const CRASH = 'test/storage/wal/crash.slow.test.ts'
 const CORRUPTION = 'test/storage/wal/corruption.test.ts'
-const STATE = 'test/storage/state-db/state-storage.quick.test.ts'
+const STATE = 'test/storage/state-db/state-storage.test.ts'
 const SNAPSHOT = 'test/storage/state-db/snapshot.test.ts'
 const COUNTS = 'test/storage/state-db/applied-counts.isolated.test.ts'
 const INDEX = 'test/storage/state-db/pointer-index.test.ts'
 const RACES = 'test/storage/state-db/index-races.test.ts'
 const OPENING = 'test/storage/state-db/opening.test.ts'
-const MONITOR = 'test/storage/file-monitor.test.ts'
+const MONITOR = 'test/storage/file-monitor.slow.test.ts'
 const REAL_FILES = 'it has no real files and no LevelDB'
 const SWEEP = 'test/system/crash-sweep/sweep.test.ts'
 
@@ -125,7 +125,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
         'const apart = engine.batch()\n    if (generation.meta !== undefined) {\n      beginValue(this.#writer.reset())\n      writeMeta(this.#writer, generation.meta)\n      apart.put(META_KEY.applied, sealValue(this.#writer, META_KEY.applied))\n    }\n    await limiter.run(() => apart.write())\n    await limiter.run(() => batch.write())\n    if (lastPart',
       ),
     ],
-    suites: ['test/storage/state-db/state-db.quick.test.ts', SWEEP],
+    suites: ['test/storage/state-db/state-db.test.ts', SWEEP],
   },
   {
     id: 'S1a',
@@ -304,7 +304,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
         'written({ nextRemoval: removal }: Generation)',
       ),
     ],
-    suites: ['test/storage/state-db/two-databases.quick.test.ts'],
+    suites: ['test/storage/state-db/two-databases.test.ts'],
   },
   {
     id: 'A20',
@@ -312,7 +312,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     patches: [
       state('history/history-walk.ts', 'let next = 0; next < dropped.count', 'let next = 1; next < dropped.count'),
     ],
-    suites: ['test/storage/state-db/two-databases.quick.test.ts'],
+    suites: ['test/storage/state-db/two-databases.test.ts'],
   },
   {
     id: 'D18a',
@@ -339,7 +339,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D19',
     what: 'a state whose first manifest was never synced counts as created',
-    patches: [state('disk/leveldb-engine.ts', '(await currentManifest(where)) === UNSYNCED_MANIFEST', 'false')],
+    patches: [state('disk/leveldb-store.ts', '(await currentManifest(where)) === UNSYNCED_MANIFEST', 'false')],
     suites: ['test/storage/state-db/engine.quick.test.ts'],
     narrowedTo: 'power failure',
     beyondSimulation: REAL_FILES,

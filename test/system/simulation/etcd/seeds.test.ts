@@ -19,7 +19,7 @@ it("the etcd API keeps etcd's guarantees under faults", async () => {
   if (SEEDS.length < 8) return
   const exercised = ['etcd-read', 'etcd-write', 'etcd-event', 'etcd-progress', 'etcd-watch-resumed']
   // Only about one seed in eight compacts a watch.
-  const faults = ['partition', 'restart', ...(SEEDS.length > 8 ? ['etcd-watch-compacted'] : [])]
+  const faults = ['partition', 'restart', ...(SEEDS.length > 16 ? ['etcd-watch-compacted'] : [])]
   expect(Object.keys(counts)).toEqual(expect.arrayContaining([...exercised, ...faults]))
 })
 

@@ -31,7 +31,7 @@ describe('the OpenAPI description', () => {
     node.changeMembers = async () => ({ voters: 3, tolerance: 1 })
     // Makes a watch terminate.
     await compactAt(node, 2)
-    // test/stores/routes.test.ts checks the routes of stores, which need a supervisor.
+    // test/stores/routes.slow.test.ts checks the routes of stores, which need a supervisor.
     for (const [path, item] of Object.entries(document.paths).filter(([one]) => !one.startsWith('/v1/stores')))
       for (const method of methodsOf(item)) {
         const filled = path

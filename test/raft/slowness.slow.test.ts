@@ -74,7 +74,7 @@ describe('slow disks', () => {
         slow.cluster.crash(slow.expectStableLeader())
         slow.expectStableLeader()
       } catch (error) {
-        throw new Error(`SEED=${seed} npx vitest run test/raft/slowness.test.ts`, { cause: error })
+        throw new Error(`SEED=${seed} npx vitest run test/raft/slowness.slow.test.ts`, { cause: error })
       }
     }
   })
