@@ -3,7 +3,7 @@
 import { availableParallelism } from 'node:os'
 import { argv, env } from 'node:process'
 import { defineConfig } from 'vitest/config'
-import { Results } from './scripts/ci/test-results.ts'
+import { Results, Skips } from './scripts/ci/test-results.ts'
 import { WAIT_MS } from './test/support/deadline.ts'
 import { LongFirst } from './test/support/long-first.ts'
 import { openPrivates } from './test/support/open-privates.ts'
@@ -63,7 +63,7 @@ export default defineConfig(({ mode }) => {
   const results = env['QUORATE_CI'] === undefined ? [] : [new Results(`${env['QUORATE_CI']}/results`)]
   return {
     test: {
-      reporters: ['default', ...results],
+      reporters: ['default', new Skips(), ...results],
       sequence: { sequencer: LongFirst },
       coverage: { include: ['src/{raft,kv,node,storage}/**/*.ts'], reporter: ['text', 'html'], reportOnFailure: true },
       projects: projects.filter(({ test }) => test.include.length > 0),

@@ -1,4 +1,4 @@
-// Prints the summary of .ci/run: the time of each group, the twenty slowest files, the failures, and
+// Prints the summary of .ci/run: the time of each group, the twenty slowest files, the skips, the failures, and
 // `N passed, N failed` as the last line. A test that ran in two groups counts once. Exits with an error if any group or
 // test failed, or if nothing ran.
 //
@@ -39,6 +39,9 @@ for (const test of failed) passed.delete(test)
 
 const slowest = [...tookMs].sort(([, a], [, b]) => b - a).slice(0, 20)
 for (const [name, ms] of slowest) process.stdout.write(`${(ms / 1_000).toFixed(1).padStart(7)} s  ${name}\n`)
+
+for (const line of new Set(lines.flatMap(({ file, skips = [] }) => skips.map((skip) => `SKIPPED ${file}: ${skip}\n`))))
+  process.stdout.write(line)
 
 for (const { file: name, failed: tests, reasons = [] } of lines)
   if (tests.length > 0) process.stdout.write(`FAILED ${name}: ${tests.join('; ')}\n${indented(reasons)}`)

@@ -39,6 +39,7 @@ from_npm redocly .bin/redocly @redocly/cli@2.83.0
 from_npm openapi-typescript .bin/openapi-typescript openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3
 from_npm openapi-ts .bin/openapi-ts @hey-api/openapi-ts@0.99.0 typescript@5.9.3
 debian=(nginx=nginx haproxy=haproxy logrotate=logrotate systemd-analyze=systemd python3=python3 zsh=zsh openssl=openssl strace=strace)
+debian+=(cc=gcc cc=libc6-dev curl=curl git=git ip=iproute2 ps=procps)
 
 if [[ $parts == *' weekly '* ]]; then
   # Each of these two depends on the executable for this platform. Its install script would only move it.
@@ -56,7 +57,7 @@ if [[ $parts == *' platforms '* ]]; then
   debian+=(wine=wine wine=wine64)
 fi
 [[ $parts == *' etcd '* ]] && from_conda etcd bin/etcd etcd
-[[ $parts == *' models '* ]] && debian+=(spin=spin gcc=build-essential)
+[[ $parts == *' models '* ]] && debian+=(spin=spin)
 [[ $parts == *' applications '* ]] && debian+=(chromium=chromium)
 
 packages=$(missing "${debian[@]}")

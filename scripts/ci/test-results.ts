@@ -1,4 +1,4 @@
-// A vitest reporter that appends one line of results per test file to a file. count-tests.mjs sums them up.
+// Reporters for vitest. `Results` appends one line per test file to a file, which count-tests.mjs sums up.
 import { appendFileSync } from 'node:fs'
 import type { Reporter, SerializedError, TestModule } from 'vitest/node'
 
@@ -25,6 +25,23 @@ export class Results implements Reporter {
   }
 }
 
+/** Prints why tests were skipped, which the default reporter omits. */
+export class Skips implements Reporter {
+  onTestRunEnd(modules: readonly TestModule[]): void {
+    for (const module of modules)
+      for (const skip of skipsOf(module)) console.log(`SKIPPED ${module.relativeModuleId}: ${skip}`)
+  }
+}
+
+/** A test that a filter has excluded has no reason, and is not listed. */
+function skipsOf(module: TestModule): string[] {
+  const reasons = [...module.children.allTests()].flatMap((test) => {
+    const result = test.result()
+    return result.state === 'skipped' ? (result.note ?? []) : []
+  })
+  return [...new Set(reasons)].map((reason) => `${reason} (${reasons.filter((one) => one === reason).length} skipped)`)
+}
+
 function lineOf(module: TestModule) {
   const namesOf = (state: 'passed' | 'failed'): string[] =>
     [...module.children.allTests(state)].map(({ fullName }) => fullName)
@@ -37,5 +54,6 @@ function lineOf(module: TestModule) {
     ...[...module.children.allTests('failed')].flatMap((test) => test.result().errors ?? []),
   ]
   const reasons = errors.map(({ message }) => message.slice(0, REASON_MAX))
-  return { file: module.relativeModuleId, ms: collectDuration + duration, passed: namesOf('passed'), failed, reasons }
+  const [file, ms] = [module.relativeModuleId, collectDuration + duration]
+  return { file, ms, passed: namesOf('passed'), failed, reasons, skips: skipsOf(module) }
 }

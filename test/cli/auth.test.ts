@@ -21,6 +21,7 @@ import { startNode } from '../../src/server/start-node.ts'
 import { programFor } from '../support/programs.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
+import { skipWithout } from '../support/systems.ts'
 
 let directory
 let node
@@ -132,7 +133,8 @@ describe('a new token', () => {
     expect(await auth(['init'])).toMatchObject({ exitCode: 0 })
   })
 
-  it.runIf(existsSync('/dev/null'))('is discarded with a warning if stdout is /dev/null', async () => {
+  it('is discarded with a warning if stdout is /dev/null', async (context) => {
+    skipWithout(context, '/dev/null')
     const fd = openSync('/dev/null', 'w')
     const stdout = { ...outputThat((chunk) => writeFileSync(fd, chunk)), fd }
     const { exitCode, stderr } = await auth(['init'], { stdout }).finally(() => closeSync(fd))

@@ -1,5 +1,5 @@
 // Tests that `quorate backup FILE` keeps an existing file until the new one is complete.
-import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -9,6 +9,7 @@ import { replaceFile } from '../../src/cli/shared/files.ts'
 import { temporaryDirectory } from '../backup/schedule/test-source.ts'
 import { ScriptedCluster } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
+import { skipWithout } from '../support/systems.ts'
 
 async function bytesOfBackup() {
   const parts = (async function* () {
@@ -42,7 +43,8 @@ it('leaves only the existing file if the response is truncated', async () => {
   expect([exitCode, names, content.toString()]).toEqual([1, ['today.backup'], 'earlier'])
 })
 
-it.runIf(existsSync('/dev/full'))('leaves only the existing file if the disk is full', async () => {
+it('leaves only the existing file if the disk is full', async (context) => {
+  skipWithout(context, '/dev/full')
   const device = await open('/dev/full', 'w')
   onTestFinished(() => device.close())
   // The temporary file has a random name, so its writes are redirected.

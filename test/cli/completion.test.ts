@@ -1,14 +1,15 @@
 // Tests completion of commands, flags and values, and that completion never executes the line or opens its files.
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeEach, describe, expect, it } from 'vitest'
 import { candidates } from '../../src/cli/completion/candidates.ts'
 import { SCRIPTS } from '../../src/cli/completion/scripts.ts'
 import { shellQuote } from '../../src/platform/shell.ts'
 import { buildProgram } from '../../src/cli/main.ts'
 import { commandLine } from './process-harness.ts'
+import { programFor } from '../support/programs.ts'
 
 const complete = (...words) => candidates(buildProgram(), words).map(({ word }) => word)
 
@@ -47,9 +48,11 @@ describe('candidates', () => {
   })
 })
 
-const BASH = ['/bin/bash', '/usr/bin/bash', '/usr/local/bin/bash'].find((path) => existsSync(path))
+describe('the bash script', () => {
+  beforeEach((context) => {
+    programFor(context, 'bash')
+  })
 
-describe.skipIf(BASH === undefined)('the bash script', () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-completion-'))
   const work = mkdtempSync(join(directory, 'work-'))
   afterAll(() => rmSync(directory, { recursive: true, force: true }))
@@ -63,7 +66,7 @@ describe.skipIf(BASH === undefined)('the bash script', () => {
 COMP_WORDS=(quorate "$@"); COMP_CWORD=$#
 _quorate; printf '%s\\n' "\${COMPREPLY[@]}"`
     const env = { ...process.env, PATH: `${directory}${delimiter}${process.env.PATH}` }
-    const { stdout, stderr } = spawnSync(BASH, ['-c', script, 'bash', ...words], { cwd: work, env, encoding: 'utf8' })
+    const { stdout, stderr } = spawnSync('bash', ['-c', script, 'bash', ...words], { cwd: work, env, encoding: 'utf8' })
     expect(stderr).toBe('')
     return stdout.trim().split('\n')
   }

@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { closeSync, existsSync, lstatSync, openSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { connectionConfigOf } from '../../src/cli/from-etcd/connection-config.ts'
 import { readAdminToken } from '../../src/server/config/admin-token.ts'
 import { CertificateAuthority } from '../../src/server/tls/issue.ts'
@@ -13,6 +13,7 @@ import { temporaryDirectory } from '../backup/schedule/test-source.ts'
 import { startTlsNode, TOKEN } from '../support/tls-node.ts'
 import { run } from './data-harness.ts'
 import { quorate } from './process-harness.ts'
+import { skipWithout } from '../support/systems.ts'
 
 const authority = new CertificateAuthority('files')
 const own = authority.issue({ name: 'admin', hosts: ['127.0.0.1'] })
@@ -95,7 +96,9 @@ it.each([
 const needsRegularFile = (exitCode) => ({ exitCode, stderr: expect.stringContaining('regular file') })
 
 // Windows has neither these devices nor mkfifo.
-describe.skipIf(!existsSync('/dev/zero'))('links, pipes and devices', () => {
+describe('links, pipes and devices', () => {
+  beforeEach((context) => skipWithout(context, '/dev/zero'))
+
   it('credentials are read once, however many clients a command opens', async () => {
     const { cli } = await start(pipeWith)
     expect(JSON.parse((await cli(['doctor', '--json'])).stdout)).toBeInstanceOf(Array)
@@ -148,7 +151,8 @@ describe.skipIf(!existsSync('/dev/zero'))('links, pipes and devices', () => {
     },
   )
 
-  it.runIf(existsSync('/proc/self/fd'))('a backup to a descriptor reports its size', async () => {
+  it('a backup to a descriptor reports its size', async (context) => {
+    skipWithout(context, '/proc/self/fd')
     const path = newPath()
     const fd = openSync(path, 'w')
     onTestFinished(() => closeSync(fd))

@@ -7,8 +7,10 @@ import { listProcesses } from '../../src/platform/process-table.ts'
 import type { StopSignal } from '../../src/cli/shared/signals.ts'
 import { ModelCluster } from '../client/model-cluster.ts'
 import { run, type Run } from './data-harness.ts'
-import { hasTerminals, quorate, quorateOnTerminal, type TerminalSession } from './process-harness.ts'
+import { quorate, quorateOnTerminal, type TerminalSession } from './process-harness.ts'
 import { waitFor } from '../support/wait-for.ts'
+import { programFor } from '../support/programs.ts'
+import { skipUnlessLinux } from '../support/systems.ts'
 
 let cluster: ModelCluster
 let directory = ''
@@ -162,7 +164,12 @@ describe('a command under a lock', () => {
   })
 })
 
-describe.skipIf(!hasTerminals)('on a terminal', () => {
+describe('on a terminal', () => {
+  beforeEach((context) => {
+    skipUnlessLinux(context)
+    programFor(context, 'script')
+  })
+
   test('a command can read from the keyboard', async () => {
     const { type, running } = onTerminal(
       'typed',

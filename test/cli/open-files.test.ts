@@ -5,6 +5,7 @@ import { WatchConnections } from '../../src/server/http/connections/watch-connec
 import { tlsConnectionsMax } from '../../src/server/memory-limit.ts'
 import { lowFileLimitWarning, fileShares } from '../../src/server/open-files.ts'
 import { openFilesLimit } from '../../src/platform/descriptors.ts'
+import { skipUnlessLinux } from '../support/systems.ts'
 
 it.each([256, 1_024, 4_096, 20_000, 1_048_576])('a limit of %i files leaves room for every component', (limit) => {
   const { data, clients } = fileShares(limit)
@@ -45,7 +46,8 @@ it('a low limit produces advice that names both shares', () => {
   expect(lowFileLimitWarning(65_536)).toBeUndefined()
 })
 
-it.runIf(process.platform === 'linux')('reads the current limit', () => {
+it('reads the current limit', (context) => {
+  skipUnlessLinux(context)
   const script = `import('${new URL('../../src/platform/descriptors.ts', import.meta.url).href}').then(({ openFilesLimit }) => {
       const before = openFilesLimit()
       require('node:child_process').execFileSync('prlimit', ['--pid', String(process.pid), '--nofile=700:700'])

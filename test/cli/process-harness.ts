@@ -31,9 +31,6 @@ export interface RunningCli {
 export const quorate = (args: readonly string[], env: Readonly<Record<string, string>> = {}): RunningCli =>
   run([process.execPath, ...COMMAND, ...args], { stdin: 'ignore', env })
 
-/** Whether util-linux `script` is available to run a process on a pseudo-terminal. */
-export const hasTerminals = process.platform === 'linux' && existsSync('/usr/bin/script')
-
 export interface TerminalSession {
   readonly running: RunningCli
   /** Sends keystrokes; `\x03` is Ctrl-C. */

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFailed, onTestFinished } from 'vitest'
 import { quorate, type RunningCli } from './process-harness.ts'
+import { skipUnlessLinux } from '../support/systems.ts'
 
 interface Served {
   readonly running: RunningCli
@@ -78,23 +79,21 @@ it('SIGTERM responds to every request, and no client delays the exit', async () 
   expect(await running.exitCode).toBe(0)
 })
 
-it.runIf(process.platform === 'linux')(
-  'idle connections leave enough file descriptors for storage, even if the limit is lowered',
-  async () => {
-    const { running, port } = await serve()
-    execFileSync('prlimit', ['--pid', String(running.child.pid), '--nofile=300:300'])
-    const idle: Socket[] = []
-    onTestFinished(() => idle.forEach((socket) => socket.destroy()))
-    for (let count = 0; count < 400; count++) {
-      const socket = connect(port, '127.0.0.1')
-      idle.push(socket)
-      await new Promise((resolve) => socket.on('error', resolve).on('connect', resolve))
-    }
-    const agent = new Agent({ keepAlive: true })
-    onTestFinished(() => agent.destroy())
-    // Write more than the database buffers in memory, so that it must open new files.
-    for (let at = 0; at < 24; at++) expect(await put(port, agent, `v/${at}`, Buffer.alloc(1_000_000, at))).toBe(201)
-    running.child.kill('SIGTERM')
-    expect(await running.exitCode).toBe(0)
-  },
-)
+it('idle connections leave enough file descriptors for storage, even if the limit is lowered', async (context) => {
+  skipUnlessLinux(context)
+  const { running, port } = await serve()
+  execFileSync('prlimit', ['--pid', String(running.child.pid), '--nofile=300:300'])
+  const idle: Socket[] = []
+  onTestFinished(() => idle.forEach((socket) => socket.destroy()))
+  for (let count = 0; count < 400; count++) {
+    const socket = connect(port, '127.0.0.1')
+    idle.push(socket)
+    await new Promise((resolve) => socket.on('error', resolve).on('connect', resolve))
+  }
+  const agent = new Agent({ keepAlive: true })
+  onTestFinished(() => agent.destroy())
+  // Write more than the database buffers in memory, so that it must open new files.
+  for (let at = 0; at < 24; at++) expect(await put(port, agent, `v/${at}`, Buffer.alloc(1_000_000, at))).toBe(201)
+  running.child.kill('SIGTERM')
+  expect(await running.exitCode).toBe(0)
+})

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { commandLine, freeBasePort, quorate, type RunningCli } from './process-harness.ts'
+import { skipUnlessLinux } from '../support/systems.ts'
 
 let directory = ''
 let running: RunningCli | undefined
@@ -74,24 +75,22 @@ it('a second process on the same data directory exits with 1', async () => {
   expect(second.output()).toMatch(/n1 cannot start: .*(in use|another process|locked)/)
 })
 
-it.runIf(process.platform === 'linux')(
-  'a node whose log output is on a full disk still serves and shuts down',
-  async () => {
-    const port = await freeBasePort(1)
-    const flags = [
-      '--name=n1',
-      `--data-dir=${directory}/n1`,
-      '--initial-cluster=n1=127.0.0.1:7701',
-      '--peer-listen=127.0.0.1:0',
-    ]
-    const line = commandLine(['serve', ...flags, `--listen=127.0.0.1:${port}`, '--slow-ms=1'])
-    const child = spawn('/bin/sh', ['-c', `exec ${line} 2>/dev/full`], { stdio: 'ignore' })
-    onTestFinished(() => void child.kill('SIGKILL'))
-    const ended = new Promise((resolve) => child.once('exit', resolve))
-    const put = () => fetch(`http://127.0.0.1:${port}/v1/kv/a`, { method: 'PUT', body: 'x' }).catch(() => undefined)
-    await expect.poll(async () => (await put())?.status, { timeout: 25_000 }).toBe(201)
-    expect((await put())?.status).toBe(200)
-    child.kill('SIGTERM')
-    expect(await ended).toBe(0)
-  },
-)
+it('a node whose log output is on a full disk still serves and shuts down', async (context) => {
+  skipUnlessLinux(context)
+  const port = await freeBasePort(1)
+  const flags = [
+    '--name=n1',
+    `--data-dir=${directory}/n1`,
+    '--initial-cluster=n1=127.0.0.1:7701',
+    '--peer-listen=127.0.0.1:0',
+  ]
+  const line = commandLine(['serve', ...flags, `--listen=127.0.0.1:${port}`, '--slow-ms=1'])
+  const child = spawn('/bin/sh', ['-c', `exec ${line} 2>/dev/full`], { stdio: 'ignore' })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  const ended = new Promise((resolve) => child.once('exit', resolve))
+  const put = () => fetch(`http://127.0.0.1:${port}/v1/kv/a`, { method: 'PUT', body: 'x' }).catch(() => undefined)
+  await expect.poll(async () => (await put())?.status, { timeout: 25_000 }).toBe(201)
+  expect((await put())?.status).toBe(200)
+  child.kill('SIGTERM')
+  expect(await ended).toBe(0)
+})

@@ -16,6 +16,7 @@ import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run, type Run, type RunOptions } from './data-harness.ts'
 import { commandLine } from './process-harness.ts'
 import { waitFor } from '../support/wait-for.ts'
+import { skipUnlessLinux } from '../support/systems.ts'
 
 let cluster: ModelCluster
 beforeAll(async () => {
@@ -165,33 +166,29 @@ describe('when the output is closed', () => {
     expect(await ended).toMatchObject({ exitCode: 0 })
   })
 
-  test.runIf(process.platform === 'linux')(
-    '`quorate watch | head -1` exits after the first line, without waiting for the next',
-    async () => {
-      const watch = `${commandLine(['watch', 'k', '--initial', '--endpoints', cluster.endpoints.join(',')])} | head -1`
-      const shell = spawn('sh', ['-c', watch], { stdio: ['ignore', 'ignore', 'inherit'] })
-      expect(await new Promise((resolve) => shell.once('exit', resolve))).toBe(0)
-    },
-  )
+  test('`quorate watch | head -1` exits after the first line, without waiting for the next', async (context) => {
+    skipUnlessLinux(context)
+    const watch = `${commandLine(['watch', 'k', '--initial', '--endpoints', cluster.endpoints.join(',')])} | head -1`
+    const shell = spawn('sh', ['-c', watch], { stdio: ['ignore', 'ignore', 'inherit'] })
+    expect(await new Promise((resolve) => shell.once('exit', resolve))).toBe(0)
+  })
 })
 
-test.runIf(process.platform === 'linux')(
-  'a short write to a redirected file, as on a full disk, is a failure',
-  async () => {
-    await quorate(['put', 'long', 'x'.repeat(WIRE_LIMITS.valueBytesMax)])
-    const directory = await mkdtemp(join(tmpdir(), 'quorate-cut-'))
-    const file = join(directory, 'value')
-    const get = commandLine(['get', 'long', '--endpoints', cluster.endpoints.join(',')])
-    // In 512-byte blocks; slightly less than the size of the value.
-    const shell = spawn('sh', ['-c', `ulimit -f 2000; ${get} > ${file}`], { stdio: ['ignore', 'ignore', 'pipe'] })
-    let stderr = ''
-    shell.stderr.on('data', (text: Buffer) => (stderr += text.toString()))
-    const [exitCode] = (await once(shell, 'close')) as [number]
-    expect((await stat(file)).size).toBe(2_000 * 512)
-    expect({ exitCode, stderr }).toEqual({
-      exitCode: 1,
-      stderr: expect.stringMatching(/^error: the output cannot be written: EFBIG/),
-    })
-    await rm(directory, { recursive: true })
-  },
-)
+test('a short write to a redirected file, as on a full disk, is a failure', async (context) => {
+  skipUnlessLinux(context)
+  await quorate(['put', 'long', 'x'.repeat(WIRE_LIMITS.valueBytesMax)])
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-cut-'))
+  const file = join(directory, 'value')
+  const get = commandLine(['get', 'long', '--endpoints', cluster.endpoints.join(',')])
+  // In 512-byte blocks; slightly less than the size of the value.
+  const shell = spawn('sh', ['-c', `ulimit -f 2000; ${get} > ${file}`], { stdio: ['ignore', 'ignore', 'pipe'] })
+  let stderr = ''
+  shell.stderr.on('data', (text: Buffer) => (stderr += text.toString()))
+  const [exitCode] = (await once(shell, 'close')) as [number]
+  expect((await stat(file)).size).toBe(2_000 * 512)
+  expect({ exitCode, stderr }).toEqual({
+    exitCode: 1,
+    stderr: expect.stringMatching(/^error: the output cannot be written: EFBIG/),
+  })
+  await rm(directory, { recursive: true })
+})

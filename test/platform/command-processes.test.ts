@@ -1,11 +1,11 @@
 // Tests finding and terminating the processes of a command, as a process group and as a process tree.
 import { spawn, type ChildProcess } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { afterEach, expect, test } from 'vitest'
 import { processGroup, processTree, type CommandProcesses } from '../../src/platform/command-processes.ts'
 import { listProcesses, processesOfPs, treeOf } from '../../src/platform/process-table.ts'
 import { Terminator } from '../../src/cli/locks/terminator.ts'
 import { waitFor } from '../support/wait-for.ts'
+import { skipWithout } from '../support/systems.ts'
 
 let shell: ChildProcess | undefined
 afterEach(() => {
@@ -46,7 +46,8 @@ test('a tree keeps track of processes whose parent has exited', async () => {
   expect(running(pids)).toEqual([])
 })
 
-test.runIf(existsSync('/proc/self/environ'))('a tree finds already orphaned processes by their marker', async () => {
+test('a tree finds already orphaned processes by their marker', async (context) => {
+  skipWithout(context, '/proc/self/environ')
   const pids = await started('MARK=a-mark; export MARK; sleep 100 & echo $!; wait', { detached: false, count: 1 })
   process.kill(pids[0]!, 'SIGKILL')
   await waitFor(() => expect(running(pids)).toHaveLength(1))

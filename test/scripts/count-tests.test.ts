@@ -57,3 +57,9 @@ test('a part that runs only scripts counts its groups', () => {
   const { lines, status } = count([], 0, 0)
   expect([lines.at(-1), status]).toEqual(['2 passed, 0 failed', 0])
 })
+
+test('the end lists each skip once, with its reason', () => {
+  const skipping = { ...quick, skips: ['needs Linux (2 skipped)'] }
+  const { lines } = count([skipping, skipping], 0)
+  expect(lines.filter((line) => line.startsWith('SKIPPED'))).toEqual(['SKIPPED a: needs Linux (2 skipped)'])
+})

@@ -11,6 +11,7 @@ import type { FileSystem } from '../../src/storage/file-system.ts'
 import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
 import { replaceSmallFile } from '../../src/storage/small-file.ts'
 import { identity, NODE_B, silent, temporaryDirectory } from './support.ts'
+import { skipUnlessLinux } from '../support/systems.ts'
 
 let temporary: ReturnType<typeof temporaryDirectory>
 let root: string
@@ -181,7 +182,8 @@ describe('completeness', () => {
     await expect(open({ path: path.join(root, 'below') })).rejects.toMatchObject({ code: 'NOT_WRITABLE' })
   })
 
-  test.skipIf(process.platform !== 'linux')('fails immediately where no directory can be created', async () => {
+  test('fails immediately where no directory can be created', async (context) => {
+    skipUnlessLinux(context)
     await expect(open({ path: '/proc/quorate/data' })).rejects.toMatchObject({ code: 'NOT_WRITABLE' })
   })
 

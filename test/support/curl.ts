@@ -1,5 +1,5 @@
 // Runs the real curl and parses its output.
-import { execFile, execFileSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 
 export interface CurlResponse {
   readonly status: number
@@ -7,16 +7,6 @@ export interface CurlResponse {
   readonly headers: Readonly<Record<string, string>>
   readonly body: Buffer
   readonly text: string
-}
-
-/** True if curl is installed. */
-export function hasCurl(): boolean {
-  try {
-    execFileSync('curl', ['--version'], { stdio: 'ignore' })
-    return true
-  } catch {
-    return false
-  }
 }
 
 /** Runs `curl` with these arguments; a body is given on its standard input, sent with `--data-binary @-`. */

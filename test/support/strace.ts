@@ -1,5 +1,5 @@
 // The system calls of a process: attaches strace, optionally delays log writes, and parses the trace.
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -19,17 +19,6 @@ const LINE = /^(\d+)\s+(\d+\.\d+) (.*)$/
 const WHOLE = /^(\w+)\((.*)\) = .* <(\d+\.\d+)>$/s
 const BEGUN = /^(\w+)\((.*) <unfinished \.\.\.>$/s
 const RESUMED = /^<\.\.\. (\w+) resumed>(.*)\) = /s
-
-/** The reason why tracing is unavailable on this machine, or undefined. */
-export function whyNoStrace(): string | undefined {
-  if (process.platform !== 'linux') return 'strace is for Linux'
-  try {
-    execFileSync('strace', ['-o', '/dev/null', 'true'], { stdio: 'ignore' })
-    return undefined
-  } catch {
-    return 'strace is not installed, or may not trace here'
-  }
-}
 
 export class Trace {
   readonly #child: ChildProcess

@@ -1,4 +1,5 @@
 // Skips tests that cannot work on the current operating system.
+import { existsSync } from 'node:fs'
 import type { TestContext } from 'vitest'
 
 export const IS_WINDOWS = process.platform === 'win32'
@@ -8,3 +9,9 @@ export const skipOnWindows = ({ skip }: Pick<TestContext, 'skip'>, reason: strin
 /** For a limitation of Wine that Windows does not have. Wine sets this variable in every process. */
 export const skipUnderWine = ({ skip }: Pick<TestContext, 'skip'>, reason: string): void =>
   skip(IS_WINDOWS && process.env['WINECONFIGDIR'] !== undefined, reason)
+
+export const skipUnlessLinux = ({ skip }: Pick<TestContext, 'skip'>): void =>
+  skip(process.platform !== 'linux', 'needs Linux')
+
+export const skipWithout = ({ skip }: Pick<TestContext, 'skip'>, path: string): void =>
+  skip(!existsSync(path), `needs ${path}`)

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { GeneratorProcess } from '../../../scripts/bench/load/generator-process.ts'
 import { connectedPorts } from '../../../scripts/bench/measure.ts'
 import { trialTable } from '../../../scripts/bench/parts/fleet/report.ts'
+import { skipUnlessLinux } from '../../support/systems.ts'
 
 function generator(script: string): GeneratorProcess<{ run(): unknown }> {
   const process = new GeneratorProcess<{ run(): unknown }>(execPath, ['-e', script])
@@ -37,7 +38,8 @@ test('handshakes are divided by the number of clients, and every row has all col
 })
 
 // The benchmark reads /proc.
-test.runIf(process.platform === 'linux')("only a process's own connections are counted", async () => {
+test("only a process's own connections are counted", async (context) => {
+  skipUnlessLinux(context)
   const server = createServer((socket) => socket.on('error', () => socket.destroy())).listen(0, '127.0.0.1')
   onTestFinished(() => void server.close())
   await once(server, 'listening')

@@ -184,7 +184,8 @@ describe('the address localhost', () => {
     addresses?.some(({ address }) => address === '::1'),
   )
 
-  it.runIf(hasIpv6)('binds 127.0.0.1 and ::1, which share the limits and both close with the server', async () => {
+  it('binds 127.0.0.1 and ::1, which share the limits and both close with the server', async (context) => {
+    context.skip(!hasIpv6, 'needs the address ::1')
     const { app, port } = await listenApp({}, 'localhost')
     const surplus = Array.from({ length: 101 }, (_, at) => `X-${at}: 1\r\n`).join('')
     const clients: RawConnection[] = []

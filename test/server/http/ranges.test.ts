@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { BINARY_PAGE } from '../../../src/api/codec/page-codec.ts'
 import { LIMITS } from '../../../src/node/limits.ts'
 import { put } from '../../kv/replica.ts'
-import { curl, hasCurl } from '../../support/curl.ts'
+import { curl } from '../../support/curl.ts'
 import { MODIFIED_AT } from '../../support/observed-node.ts'
 import {
   compactAt,
@@ -15,6 +15,7 @@ import {
   openApp,
   type TestApp,
 } from './harness.ts'
+import { programFor } from '../../support/programs.ts'
 
 interface Page {
   readonly revision: number
@@ -357,7 +358,8 @@ describe('a streamed listing over HTTP/1.0, which ends when the connection close
     expect(() => JSON.parse(lines.at(-1)!) as unknown).toThrow(SyntaxError)
   })
 
-  it.skipIf(!hasCurl())('makes curl report an error if it fails', async () => {
+  it('makes curl report an error if it fails', async (context) => {
+    programFor(context, 'curl')
     const fixture = await listenApp()
     await fill(fixture, 'a', 'b', 'c', 'd')
     const ask = ['--http1.0', '--header', 'Accept: application/x-ndjson', `http://127.0.0.1:${fixture.port}/v1/kv`]

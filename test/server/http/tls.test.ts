@@ -10,10 +10,11 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { HttpsOptions } from '../../../src/server/http/connections/tls-acceptor.ts'
 import { HTTP_LIMITS } from '../../../src/server/http/limits.ts'
 import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
-import { curl, hasCurl } from '../../support/curl.ts'
+import { curl } from '../../support/curl.ts'
 import { RawConnection } from '../../support/raw-http.ts'
 import { openTls } from '../../support/tls-connection.ts'
 import { connectionsOf, expectProblem, listenApp } from './harness.ts'
+import { programFor } from '../../support/programs.ts'
 
 const HOSTS = ['127.0.0.1']
 const authority = new CertificateAuthority('Servers')
@@ -81,23 +82,21 @@ describe('a port that accepts both', () => {
     expectProblem(await ask(await connect(), '/version', 'Origin: https://127.0.0.1\r\n'), 403, 'FORBIDDEN')
   })
 
-  it.skipIf(!hasCurl())(
-    'resets the connection when an HTTP/1.0 listing fails, because a normal close would look complete',
-    async () => {
-      const { port, node, app } = await appWith({})
-      for (const key of ['a', 'b', 'c', 'd'])
-        await app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload: 'x' })
-      const folder = mkdtempSync(join(tmpdir(), 'quorate-tls-'))
-      onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
-      writeFileSync(join(folder, 'ca.pem'), authority.cert)
-      const flags = ['--http1.0', '--cacert', join(folder, 'ca.pem'), '--header', 'Accept: application/x-ndjson']
-      const listing = [...flags, `https://127.0.0.1:${port}/v1/kv`]
-      node.failAtPage = 1
-      await expect(curl(listing)).rejects.toThrow(/reset|unexpected eof/)
-      node.failAtPage = Infinity
-      expect((await curl(listing)).text).toContain('"key":"d"')
-    },
-  )
+  it('resets the connection when an HTTP/1.0 listing fails, because a normal close would look complete', async (context) => {
+    programFor(context, 'curl')
+    const { port, node, app } = await appWith({})
+    for (const key of ['a', 'b', 'c', 'd'])
+      await app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload: 'x' })
+    const folder = mkdtempSync(join(tmpdir(), 'quorate-tls-'))
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+    writeFileSync(join(folder, 'ca.pem'), authority.cert)
+    const flags = ['--http1.0', '--cacert', join(folder, 'ca.pem'), '--header', 'Accept: application/x-ndjson']
+    const listing = [...flags, `https://127.0.0.1:${port}/v1/kv`]
+    node.failAtPage = 1
+    await expect(curl(listing)).rejects.toThrow(/reset|unexpected eof/)
+    node.failAtPage = Infinity
+    expect((await curl(listing)).text).toContain('"key":"d"')
+  })
 })
 
 describe('a port that requires HTTPS', () => {

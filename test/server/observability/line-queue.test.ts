@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { LineQueue } from '../../../src/server/observability/line-queue.ts'
+import { skipUnlessLinux } from '../../support/systems.ts'
 
 const failure = (code) => Object.assign(new Error(code), { code })
 
@@ -114,7 +115,9 @@ describe('the line queue', () => {
   })
 })
 
-describe.runIf(process.platform === 'linux')('the process log', () => {
+describe('the process log', () => {
+  beforeEach((context) => skipUnlessLinux(context))
+
   const LINES = 40_000
   const program = `
     import { createLogger } from ${JSON.stringify(new URL('../../../src/server/observability/logger.ts', import.meta.url).href)}

@@ -1,14 +1,14 @@
 // Unmounts the backup drive of a real node, which has the mounts that systemd creates for ReadWritePaths=.
-import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
 import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
+import { skipUnlessPermitted } from '../../support/programs.ts'
 
 const NAMESPACES = ['--map-root-user', '--mount']
-const hasNamespaces = spawnSync('unshare', [...NAMESPACES, 'mount', '-t', 'tmpfs', 'none', '/mnt']).status === 0
 /**
  * Like systemd, this binds the directory onto itself unless it is a mount point. Its parent is read-only, as with
  * ProtectSystem=strict, so the node cannot leave a marker.
@@ -17,7 +17,8 @@ const SANDBOX =
   'mount --rbind "$1" "$1" && { mountpoint -q "$2" || mount --rbind "$2" "$2"; } && mount -o remount,bind,ro "$1" && shift 2 && exec "$@"'
 
 // Private mounts need `unshare` and `nsenter`, which only Linux has.
-it.skipIf(!hasNamespaces)('a node never backs up to the bare mount point, and starts without the drive', async () => {
+it('a node never backs up to the bare mount point, and starts without the drive', async (context) => {
+  skipUnlessPermitted(context, 'unshare', ...NAMESPACES, 'mount', '-t', 'tmpfs', 'none', '/mnt')
   const parent = realpathSync(temporaryDirectory())
   const drive = join(parent, 'nas')
   mkdirSync(drive)

@@ -1,17 +1,18 @@
 // The system's resolver reports both a deleted name and a DNS outage as ENOTFOUND. Only the first discards addresses.
-import { execFile, spawnSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
+import { skipWithoutNamespaces } from '../../support/programs.ts'
 
 const NAMESPACES = '-rnm'
-const hasNamespaces = spawnSync('unshare', [NAMESPACES, 'ip', 'link', 'set', 'lo', 'up']).status === 0
 
 // The name server needs private namespaces, which `unshare` and `ip` provide only on Linux.
-it.skipIf(!hasNamespaces)('short and full names keep their addresses until DNS denies them', async () => {
+it('short and full names keep their addresses until DNS denies them', async (context) => {
+  skipWithoutNamespaces(context)
   const directory = mkdtempSync(join(tmpdir(), 'quorate-dns-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const program = fileURLToPath(new URL('../../support/dns-outage.ts', import.meta.url))

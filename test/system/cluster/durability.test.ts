@@ -1,10 +1,10 @@
 // Uses strace to verify that writes are durable before they are acknowledged: the log write is synchronous, and has
 // returned on a majority before the response is written to the socket.
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { RealCluster, type RealNode } from '../../support/real-cluster.ts'
-import { openForSyncedWrites, type SystemCall, Trace, whyNoStrace } from '../../support/strace.ts'
+import { openForSyncedWrites, type SystemCall, Trace } from '../../support/strace.ts'
+import { skipUnlessPermitted } from '../../support/programs.ts'
 
-const NO_STRACE = whyNoStrace()
 /** Longer than any write on an idle machine, but shorter than any timeout. */
 const DELAY_MS = 400
 
@@ -21,7 +21,9 @@ function answeredAt(calls: readonly SystemCall[]): number {
   return response!.startedAt
 }
 
-describe.skipIf(NO_STRACE !== undefined)('durable before acknowledged, as strace sees it', () => {
+describe('durable before acknowledged, as strace sees it', () => {
+  beforeEach((context) => skipUnlessPermitted(context, 'strace', '-o', '/dev/null', 'true'))
+
   let cluster: RealCluster
   let writes = 0
   beforeAll(async () => {

@@ -4,6 +4,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { connectedPorts } from '../../../scripts/bench/measure.ts'
 import { Client } from '../../../src/client/index.ts'
 import { RealCluster } from '../../support/real-cluster.ts'
+import { skipUnlessLinux } from '../../support/systems.ts'
 
 const CLIENTS = 150
 
@@ -13,7 +14,8 @@ const onProblem = () => {}
 const isHealthy = ({ mirror, registration }) =>
   mirror.get('config/mode')?.text() === 'new' && mirror.isCurrent && registration.isRegistered
 
-it.runIf(process.platform === 'linux')('a fleet is cheap while idle, and survives a killed leader', async () => {
+it('a fleet is cheap while idle, and survives a killed leader', async (context) => {
+  skipUnlessLinux(context)
   const cluster = await RealCluster.start({ flags: ['--election-timeout-ms', '2000'] })
   const clients = [new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })]
   onTestFinished(() => Promise.all(clients.map((client) => client.close())).then(() => cluster.close()))

@@ -3,8 +3,9 @@
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
-import { curl, hasCurl } from '../../support/curl.ts'
+import { curl } from '../../support/curl.ts'
 import { LOCAL, RealCluster } from '../../support/real-cluster.ts'
+import { programFor } from '../../support/programs.ts'
 
 const MiB = 1024 * 1024
 
@@ -50,7 +51,8 @@ const order = (node, body) =>
   fetch(`${node.url}/v1/kv/once`, { method: 'PUT', body, headers: { 'Idempotency-Key': 'an-order' } })
 const problemOf = ({ text }) => JSON.parse(text)
 
-it.runIf(hasCurl())('unusual keys work with curl, every node and the client', async () => {
+it('unusual keys work with curl, every node and the client', async (context) => {
+  programFor(context, 'curl')
   for (const [writer, reader] of await pairs())
     for (const { path, key } of KEYS) {
       const value = randomBytes(8).toString('hex')

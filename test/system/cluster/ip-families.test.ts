@@ -1,10 +1,10 @@
 // Tests the image's listen addresses on hosts with IPv4, IPv6 or both. Each host is a network namespace.
-import { execFileSync, spawnSync } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it, type TestContext } from 'vitest'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
-import { programFor } from '../../support/programs.ts'
+import { programFor, skipWithoutNamespaces } from '../../support/programs.ts'
 import { run } from '../../support/releases.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../support/wildcard-listeners.ts', import.meta.url))
@@ -19,10 +19,8 @@ function withoutIpv6(context: TestContext): string {
   return `export LD_PRELOAD=${library}`
 }
 
-const hasNamespaces = spawnSync('unshare', ['-rn', 'sh', '-c', `ip link set lo up && ${ADD_IPV6}`]).status === 0
-
 // Only Linux has network namespaces, and its kernel must support IPv6.
-it.skipIf(!hasNamespaces).for([
+it.for([
   {
     host: 'dual-stack, with bindv6only',
     addresses: [IPV4, IPV6],
@@ -32,6 +30,7 @@ it.skipIf(!hasNamespaces).for([
   { host: 'IPv4-only', addresses: [IPV4], setup: () => [ADD_IPV4, setIpv6('conf/all/disable_ipv6')] },
   { host: 'no IPv6 in the kernel', addresses: [IPV4], setup: (context) => [ADD_IPV4, withoutIpv6(context)] },
 ])('every listener is reachable: $host', async ({ addresses, setup }, context) => {
+  skipWithoutNamespaces(context, ADD_IPV6)
   const script = ['ip link set lo up', ...setup(context), 'exec "$@"'].join(' && ')
   const hosts = addresses.map((address) => (address === IPV6 ? `[${address}]` : address))
   const program = [process.execPath, '--import', 'tsx', PROGRAM, ...hosts]

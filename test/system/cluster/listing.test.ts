@@ -1,11 +1,11 @@
 // Streams a very large listing through curl. The node must neither buffer it in memory nor delay other requests.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { Client, op } from '../../../src/client/index.ts'
-import { hasCurl } from '../../support/curl.ts'
 import { RealCluster, type RealNode } from '../../support/real-cluster.ts'
 import { IS_FULL, LONG_MS, mappedFiles, median, residentMiB, scaled, printResult } from '../../support/scale.ts'
+import { programFor } from '../../support/programs.ts'
 
 const KEYS = scaled(50_000, 1_000_000)
 const KEYS_A_WRITE = 125
@@ -72,7 +72,11 @@ async function listing(node: RealNode): Promise<{ lines: number; strays: number 
   return { lines, strays }
 }
 
-describe.skipIf(!hasCurl())('a full listing with curl', () => {
+describe('a full listing with curl', () => {
+  beforeEach((context) => {
+    programFor(context, 'curl')
+  })
+
   it("keeps the node's memory and the latency of other requests bounded", { timeout: LONG_MS }, async () => {
     // Without a limit, the resident memory depends mostly on when garbage is collected.
     cluster = await RealCluster.start({ flags: [`--memory-limit=${MEMORY_MAX_MIB}MiB`] })

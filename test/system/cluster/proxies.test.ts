@@ -14,6 +14,7 @@ import { programFor } from '../../support/programs.ts'
 import { claimBlock, RealCluster, until } from '../../support/real-cluster.ts'
 import { pauseFor } from '../../support/scale.ts'
 import { call, StoreCluster } from '../../support/store-cluster.ts'
+import { skipUnlessLinux } from '../../support/systems.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-proxies-'))
 let cluster
@@ -165,7 +166,8 @@ describe.each(Object.keys(PROXIES))('through %s', (name) => {
   })
 
   // Only Linux routes all of 127.0.0.0/8 to the loopback interface.
-  it.runIf(process.platform === 'linux')('the audit trail names the client, not its own header', async (context) => {
+  it('the audit trail names the client, not its own header', async (context) => {
+    skipUnlessLinux(context)
     const { url } = await startProxy(context, name)
     const localAddress = name === 'nginx' ? '127.0.0.2' : '127.0.0.3'
     const dispatcher = new Agent({ localAddress })

@@ -169,9 +169,10 @@ async function bufferBytes() {
 }
 
 // With slabs of 8 KiB, as on Node.js 20, a dozen of them cannot be told from other buffers.
-it.skipIf(Buffer.poolSize < 65_536).each(Object.entries({ ...CLIENT_CASES, ...NODE_CASES }))(
+it.for(Object.entries({ ...CLIENT_CASES, ...NODE_CASES }))(
   '%s keeps no larger buffer alive',
-  async (name, run) => {
+  async ([name, run], context) => {
+    context.skip(Buffer.poolSize < 65_536, 'needs the larger slabs of Node.js 24')
     await using client = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })
     const prefix = `${name.replaceAll(' ', '-')}/`
     const mirror = await ready(client.mirror(prefix))

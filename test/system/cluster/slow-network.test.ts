@@ -1,17 +1,18 @@
 // Tests real processes behind a slow name server and on thin links.
-import { execFile, spawnSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
 import { PeerRelays } from '../../support/peer-relays.ts'
 import { RealCluster } from '../../support/real-cluster.ts'
+import { skipWithoutNamespaces } from '../../support/programs.ts'
 
 const NAMESPACES = '-rnm'
-const hasNamespaces = spawnSync('unshare', [NAMESPACES, 'ip', 'link', 'set', 'lo', 'up']).status === 0
 
 // The name server needs private namespaces, which `unshare` and `ip` provide only on Linux.
-it.skipIf(!hasNamespaces)('a cluster forms although lookups take 3 s, and one name never resolves', async () => {
+it('a cluster forms although lookups take 3 s, and one name never resolves', async (context) => {
+  skipWithoutNamespaces(context)
   const program = fileURLToPath(new URL('../../support/slow-dns-cluster.ts', import.meta.url))
   const { stdout } = await promisify(execFile)('unshare', [
     NAMESPACES,
@@ -29,26 +30,24 @@ it.skipIf(!hasNamespaces)('a cluster forms although lookups take 3 s, and one na
   })
 })
 
-it.skipIf(!hasNamespaces)(
-  'clients and the CLI work although lookups take longer than the default timeout',
-  async () => {
-    const program = fileURLToPath(new URL('../../support/slow-dns-client.ts', import.meta.url))
-    const { stdout } = await promisify(execFile)('unshare', [
-      NAMESPACES,
-      process.execPath,
-      '--import',
-      'tsx',
-      program,
-      '10000',
-    ])
-    expect(JSON.parse(stdout)).toEqual({
-      impatient: expect.stringMatching(/the DNS lookup of \w+ has been running for/),
-      // One lookup by the CLI, and one by all clients together.
-      lookups: { n1: 2, dead: 1 },
-      value: 'value',
-    })
-  },
-)
+it('clients and the CLI work although lookups take longer than the default timeout', async (context) => {
+  skipWithoutNamespaces(context)
+  const program = fileURLToPath(new URL('../../support/slow-dns-client.ts', import.meta.url))
+  const { stdout } = await promisify(execFile)('unshare', [
+    NAMESPACES,
+    process.execPath,
+    '--import',
+    'tsx',
+    program,
+    '10000',
+  ])
+  expect(JSON.parse(stdout)).toEqual({
+    impatient: expect.stringMatching(/the DNS lookup of \w+ has been running for/),
+    // One lookup by the CLI, and one by all clients together.
+    lookups: { n1: 2, dead: 1 },
+    value: 'value',
+  })
+})
 
 it('large values neither depose the leader nor fail on links of 10 Mbit/s with round trips of 150 ms', async () => {
   const cluster = await RealCluster.create()

@@ -21,7 +21,8 @@ const WHERE =
   'needs QUORATE_HISTORIES=<folder with etcd/, kv/ and labels.json> (test_data of github.com/anishathalye/porcupine)'
 
 describe('the public histories', () => {
-  test.skipIf(isAbsent)(`are all present; ${WHERE}`, () => {
+  test('are all present', (context) => {
+    context.skip(isAbsent, WHERE)
     expect(files).toHaveLength(108)
     expect(files.filter(({ isLinearizable }) => isLinearizable)).toHaveLength(26)
   })

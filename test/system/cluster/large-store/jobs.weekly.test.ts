@@ -10,6 +10,7 @@ import { Prng } from '../../../../src/lib/prng.ts'
 import { RealCluster } from '../../../support/real-cluster.ts'
 import { IS_FULL, pauseFor, printResult, scaled } from '../../../support/scale.ts'
 import { meterCommand, meterNodes, TABLE_HEAD, tableRow } from './costs.ts'
+import { skipUnlessLinux } from '../../../support/systems.ts'
 
 const KEYS = scaled(150_000, 3_000_000)
 const LOAD_PUTS = scaled(12_000, 30_000)
@@ -136,9 +137,10 @@ async function copyData(leader, follower) {
   for (const name of ['file', 'restored']) fs.rmSync(join(directory, name), { recursive: true })
 }
 
-it.skipIf(process.platform !== 'linux')(
+it(
   "an operator's jobs on a large store keep it available, within bounds of memory and writes",
-  async () => {
+  async (context) => {
+    skipUnlessLinux(context)
     directory = fs.mkdtempSync(join(tmpdir(), 'quorate-large-'))
     onTestFinished(() => fs.rmSync(directory, { recursive: true }))
     cluster = await RealCluster.start({ nodes: 1, flags: FLAGS })
