@@ -1,4 +1,6 @@
-// Generates the published page. Its own text describes only the method; every figure comes from the results.
+// Generates the published page. Its own text describes only the method; every figure comes from the results,
+// except for those of a separate test in maintenance.md.
+import { readFileSync } from 'node:fs'
 import { markdownTable, titledTable, type BenchResults, type RunDescription } from '../report.ts'
 
 /** Other pages link to these headings, so each appears even if its part has failed. */
@@ -20,7 +22,7 @@ const INTRODUCTION = `# Benchmarks
 
 <!-- Generated from benchmarks.json by scripts/bench/publish. Do not edit. -->
 
-This page compares Quorate with etcd. All figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
+This page compares Quorate with etcd. Except for the [cost of maintenance](#cost-of-maintenance), all figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
 
 ![Workloads, idle cost and failover of Quorate and etcd, as in the tables below](benchmarks.svg)`
 
@@ -35,6 +37,8 @@ const METHOD = `- **Shared cores.** Servers and clients run on the same machine,
 - **Scaling.** Clusters with [shards](../operations/stores.md) and longer timeouts receive the same total rate, and their idle cost is subtracted. The projection assumes that writes are spread evenly, and that disks, network and clients are not the limit.
 
 To measure your own hardware, see \`scripts/bench/README.md\` in the repository.`
+
+const FLEET_NOTE = `The stores treat a TTL differently. By default, a new etcd leader restarts the TTL of every lease (\`Promote\` in its \`server/lease/lessor.go\`), so each change of leader gives slow clients more time, and also keeps dead clients registered for longer. Quorate's new leader [continues each TTL](../reference/guarantees.md#leases-and-time).`
 
 const setupTable = ({ command, machine, software, settings }: RunDescription): string =>
   markdownTable({
@@ -61,8 +65,9 @@ export function pageOf({ run, results }: BenchResults): string {
     if (result === undefined) blocks.push('This part was not measured.')
     else if ((result.failures ?? []).length > 0)
       blocks.push('**This part had failures**, which the results file lists.')
+    if (name === 'fleet') blocks.push(FLEET_NOTE)
     for (const table of result?.tables ?? [])
       if (table.isDetail !== true && table.rows.length > 0) blocks.push(titledTable(table))
   }
-  return `${blocks.join('\n\n')}\n`
+  return [...blocks, readFileSync(new URL('maintenance.md', import.meta.url), 'utf8')].join('\n\n')
 }
