@@ -82,6 +82,7 @@ const editorTheme = EditorView.theme({
   '.cm-deletedChunk': { backgroundColor: 'var(--removed) !important', paddingLeft: '6px' },
   '.cm-changedText': { background: 'var(--added-text) !important' },
   '.cm-deletedText, .cm-deletedChunk .cm-deletedText': { background: 'var(--removed-text) !important' },
+  '.cm-changedText, .cm-changedText *, .cm-deletedText': { color: 'var(--text) !important' },
   '.cm-collapsedLines': { background: 'var(--raised) !important', color: 'var(--muted) !important' },
 })
 

@@ -54,7 +54,7 @@ function useTargets(typed: string): JumpTargets & { readonly isCurrent: boolean;
 
 /** The header button that opens the dialog. It also shows the keyboard shortcut. */
 export const JumpButton = ({ onClick }: { onClick: () => void }) => html`
-  <button class="jump-button" type="button" aria-label="Jump to a key, lock or node" onClick=${onClick}>
+  <button class="jump-button" type="button" title="Jump to a key, lock or node" onClick=${onClick}>
     <${Icon} name="search" /><span>Jump to …</span><kbd>${COMMAND_KEY} K</kbd>
   </button>
 `
