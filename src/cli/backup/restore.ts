@@ -269,8 +269,10 @@ function nextSteps(options: RestoreOptions, { stores, id }: RestoreSummary): str
     )
   const start = `Start ${name} with this --data-dir. Start the other nodes with empty directories and --join ${peerAdvertise}\n`
   if (stores.length === 0) return start
+  const missing = `${start}The data of these stores is not included: ${stores.join(', ')}.`
+  if (options.copy === true) return `${missing} In the copy, drop, recreate and restore those that you need\n`
   return (
-    `${start}The data of these stores is not included: ${stores.join(', ')}. On each machine, keep the subdirectory "stores" of the data directory. ` +
+    `${missing} On each machine, keep the subdirectory "stores" of the data directory. ` +
     'Once main is running, run "quorate store adopt NAME" for each store that survived, and "quorate restore --store NAME" for the others\n'
   )
 }
@@ -297,10 +299,12 @@ async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSumma
       io.stderr,
       `warning: the restored store does not enforce accounts. If main does, it will not start: restore it with --admin-token-file\n`,
     )
+  // The current connection reaches the original cluster, not its copy.
+  const cluster = options.copy === true ? { endpoints: ['URL_OF_THE_COPY'] } : options
   if (tokens > 0 && options.adminTokenFile === undefined)
     await write(
       io.stderr,
       `warning: the restored state has ${tokens} valid ${tokens === 1 ? 'token' : 'tokens'}, and any later revocations are lost. ` +
-        `Review the tokens with "${suggestedCommand({ ...options, store: MAIN_STORE }, ['auth', 'list'], store)}", or restore with --admin-token-file to revoke all of them\n`,
+        `Review the tokens with "${suggestedCommand({ ...cluster, store: MAIN_STORE }, ['auth', 'list'], store)}", or restore with --admin-token-file to revoke all of them\n`,
     )
 }

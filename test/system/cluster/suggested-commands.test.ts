@@ -94,3 +94,20 @@ test.each(['create spare --on n1', 'drop spare --yes'])('store %s exits with 6 i
   const flags = ['--endpoints', cluster.machines[0].url, '--timeout', '30s']
   expect(await run(['store', ...line.split(' '), ...flags], { stdout })).toMatchObject({ exitCode: 6 })
 })
+
+test('the advice after restoring a copy does not reach the original', async () => {
+  const restore = (name, ...flags) =>
+    inMain(
+      'restore',
+      join(directory, `${name}.copy`),
+      '--copy',
+      '--name=copy',
+      '--data-dir',
+      join(directory, `${name}-copy`),
+      ...flags,
+    )
+  await inOrders('backup', join(directory, 'orders.copy'))
+  expect(await restore('orders', '--from', 'orders')).toContain('auth list --store main --endpoints URL_OF_THE_COPY"')
+  await inMain('backup', join(directory, 'main.copy'))
+  expect(await restore('main')).toContain('orders. In the copy, drop')
+})
