@@ -305,6 +305,9 @@ async function copyState(store: EngineStore, engine: StateEngine, from: OpenStat
       return true
     })
     if (!isCopied) return await store.remove(to).then(() => copyState(store, engine, from, to))
+    // LevelDB would skip the damaged part of a log, and the keys that the copy then lacks would fail the working state.
+    const damage = await store.findDamage?.(to)
+    if (damage !== undefined) throw damage
     const copied = await store.open(to, 'existing')
     const dispose = async (): Promise<void> => {
       await copied.close()

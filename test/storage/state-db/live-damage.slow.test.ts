@@ -2,18 +2,18 @@
 import { promises as fs } from 'node:fs'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
-import { currentManifest, logRecords } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
+import { BLOCK_BYTES, currentManifest, logRecords } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
 import { findLiveDamage } from '../../../src/storage/state-db/disk/live-damage.ts'
 import { GROWING, overwrite, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'
-import { levelFixture } from './support.ts'
+import { levelFixture, memoryFixture, transfer, Writer } from './support.ts'
 
 afterEach(() => void vi.restoreAllMocks())
 
-async function open() {
+async function open(writes = 2 * WRITES_PER_MIB) {
   const fixture = await levelFixture()
   const states = await fixture.open(GROWING)
   onTestFinished(() => states.current.close().then(() => fixture.dispose()))
-  await overwrite(states.current, 2 * WRITES_PER_MIB)
+  if (writes > 0) await overwrite(states.current, writes)
   await states.current.drain()
   return { states, state: states.current, where: `${fixture.directory}/state/1` }
 }
@@ -25,6 +25,17 @@ async function flip(path, at, mask = 1) {
   const bytes = await fs.readFile(path)
   bytes[at] ^= mask
   await fs.writeFile(path, bytes, { flag: 'r+' })
+}
+
+/** The receiver of a snapshot makes the checks of a restore. */
+async function readSnapshot(state) {
+  const receiver = await (await memoryFixture()).open()
+  try {
+    await transfer(state, receiver)
+    return 'read'
+  } finally {
+    await receiver.current.close()
+  }
 }
 
 it.each([
@@ -102,7 +113,34 @@ it.each([
 it('a damaged log is found', async () => {
   const { where } = await open()
   await flip(await logIn(where), 12)
-  expect((await findLiveDamage(where)).detail).toMatch(/log is corrupt after 0 records/)
+  expect((await findLiveDamage(where)).detail).toMatch(/log is corrupt after byte 0/)
+})
+
+it.each(['', '/records/0-0'])('no damage in the log of state/1%s lets a copy fail the state', async (database) => {
+  const { state, where } = await open(0)
+  for (let batch = 0; batch < 8; batch++) {
+    const keys = Array.from({ length: batch < 4 ? 200 : 2 }, (_, nth) => `${batch}/${nth}`.padEnd(100, '.'))
+    await new Writer(state).entry(keys.map((key) => [key, Buffer.from(key)]))
+    await state.drain()
+  }
+  const path = await logIn(where + database)
+  const bytes = await fs.readFile(path)
+  const lastBlock = bytes.length - (bytes.length % BLOCK_BYTES)
+  expect(lastBlock).toBeGreaterThan(2 * BLOCK_BYTES)
+  const starts = [0, BLOCK_BYTES, lastBlock, ...Array.from(logRecords(bytes, 0), ([, end]) => end).slice(-6, -1)]
+  // The checksum, the length, the type and the data of a fragment, and the rest of its block.
+  for (const start of starts)
+    for (const field of [0, 5, 6, 8, 'block']) {
+      const blockEnd = Math.min(bytes.length, start - (start % BLOCK_BYTES) + BLOCK_BYTES)
+      if (field === 'block') await fs.writeFile(path, Buffer.from(bytes).fill(0, start, blockEnd), { flag: 'r+' })
+      else await flip(path, start + Number(field), 0x40)
+      const outcome = await readSnapshot(state).catch(String)
+      expect(outcome, `${field} at ${start}`).toMatch(
+        start < lastBlock ? /cannot be copied.*state.1/ : /cannot be copied|^read$/,
+      )
+      await fs.writeFile(path, bytes, { flag: 'r+' })
+    }
+  expect(await readSnapshot(state)).toBe('read')
 })
 
 it('writes and compactions in progress are never taken for damage', async () => {

@@ -157,7 +157,7 @@ export interface EngineStore {
   prepareCopy?(from: number, to: number): Promise<void>
   /** Whether a power failure has torn a write to this closed state. A `repairing` copy omits that write. */
   isTorn?(number: number): Promise<boolean>
-  /** Checks the files of an open state that only a copy, or the next start, would read. */
+  /** Checks the files that are read only when a state is opened. The state may be in use. */
   findDamage?(number: number): Promise<StateCorruptionError | undefined>
   /** Syncs the directories of a complete, closed state. */
   sync(number: number): Promise<void>

@@ -90,7 +90,7 @@ export class ManifestReader {
 
 export const fileName = (number: number, type: 'ldb' | 'log'): string => `${String(number).padStart(6, '0')}.${type}`
 
-const BLOCK_BYTES = 32 * 1024
+export const BLOCK_BYTES = 32 * 1024
 export const HEADER_BYTES = 7
 /** Fragment types: a complete record, and the first and last fragments of a longer one. */
 export const FRAGMENT = { full: 1, first: 2, last: 4 } as const

@@ -3,11 +3,8 @@
 // checksum does, because a file grows only by bytes that have been written.
 import { createReadStream, promises as fs } from 'node:fs'
 import { StateCorruptionError } from '../format/errors.ts'
-import { currentManifest, HEADER_BYTES, logRecords, ManifestReader } from './leveldb-manifest.ts'
+import { BLOCK_BYTES, currentManifest, HEADER_BYTES, ManifestReader } from './leveldb-manifest.ts'
 import { databasesIn, hasRecordFrom, isIntact } from './torn-manifest.ts'
-
-/** A log can have many megabytes. No fragment crosses a block of 32 KiB, so whole blocks can be checked alone. */
-const SLICE_BYTES = 256 * 1024
 
 /** Checks every database of the state in `where`. Rejects if a file cannot be read. */
 export async function findLiveDamage(where: string): Promise<StateCorruptionError | undefined> {
@@ -26,8 +23,7 @@ async function damageIn(where: string): Promise<string | undefined> {
   let hasWrongChecksum = false
   const check = (bytes: Buffer, at: number): boolean => {
     if (isIntact(bytes, at)) return true
-    // Zeros at the end are space that has not been written yet.
-    hasWrongChecksum = bytes.subarray(at).some((byte) => byte !== 0)
+    hasWrongChecksum = isWritten(bytes.subarray(at))
     return false
   }
   const { size, end, logNumber } = await new ManifestReader(`${where}/${manifest}`).read(check)
@@ -37,13 +33,31 @@ async function damageIn(where: string): Promise<string | undefined> {
   // CURRENT names a manifest only after its first record is durable.
   if (hasWrongChecksum || hasLaterRecord || end === 0) return `${manifest} is corrupt after byte ${end}`
   for (const log of names.filter((name) => name.endsWith('.log') && parseInt(name) >= logNumber)) {
-    let records = 0
-    for await (const slice of createReadStream(`${where}/${log}`, { highWaterMark: SLICE_BYTES })) {
-      records += [...logRecords(slice as Buffer, 0, check)].length
-      if (hasWrongChecksum) return `${log} is corrupt after ${records} records`
-      // If the log has grown meanwhile, the next slice would start within a block.
-      if ((slice as Buffer).length < SLICE_BYTES) break
-    }
+    const end = await damageInLog(`${where}/${log}`)
+    if (end !== undefined) return `${log} is corrupt after byte ${end}`
   }
   return undefined
 }
+
+/** Returns the end of the intact part, if damage follows it. No fragment crosses a block, so each is checked alone. */
+async function damageInLog(path: string): Promise<number | undefined> {
+  let offset = 0
+  let intactEnd: number | undefined
+  for await (const block of createReadStream(path, { highWaterMark: BLOCK_BYTES }) as AsyncIterable<Buffer>) {
+    let at = 0
+    while (intactEnd === undefined && at + HEADER_BYTES <= block.length) {
+      const end = at + HEADER_BYTES + block.readUInt16LE(at + 4)
+      if (end > block.length && end <= BLOCK_BYTES) return undefined
+      if (end <= BLOCK_BYTES && isIntact(block, at)) at = end
+      else intactEnd = offset + at
+    }
+    if (intactEnd !== undefined && isWritten(block.subarray(at))) return intactEnd
+    // If the log has grown meanwhile, the next read would start within a block.
+    if (block.length < BLOCK_BYTES) break
+    offset += BLOCK_BYTES
+  }
+  return undefined
+}
+
+/** Zeros at the end of a file are space that has not been written yet. */
+const isWritten = (bytes: Buffer): boolean => bytes.some((byte) => byte !== 0)
