@@ -317,10 +317,9 @@ describe('identifies the cause', () => {
   })
 
   it('of a cluster without a quorum', () => {
-    expect(of({ node: { n1: leaderless('n1'), n2: leaderless('n2'), n3: gone } })).toEqual([
-      'problem: http://10.0.0.3:7700 does not respond',
-      'problem: there is no leader',
-    ])
+    expect(
+      of({ cluster: { clusterVersion: 3 }, node: { n1: leaderless('n1'), n2: leaderless('n2'), n3: gone } }),
+    ).toEqual(['problem: http://10.0.0.3:7700 does not respond', 'problem: there is no leader'])
   })
 
   it('of a cluster that is down, with the reason for each endpoint', () => {

@@ -16,7 +16,7 @@ export const leadership: DoctorCheck = ({ answering: nodes }) => {
     problem(
       'there is no leader',
       'writes and linearizable reads fail until a majority of the voters are running and can reach each other',
-      'start the other nodes; if they are permanently lost, see: quorate recover --help',
+      'start the other nodes; if they or their states are lost, see: quorate recover --help',
     ),
   ]
 }

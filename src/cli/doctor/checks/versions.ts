@@ -2,7 +2,7 @@
 import { releasesOf } from '../../shared/releases.ts'
 import { note, type DoctorCheck } from '../check.ts'
 
-export const versions: DoctorCheck = ({ cluster }) => {
+export const versions: DoctorCheck = ({ cluster, answering }) => {
   if (cluster === undefined) return []
   const { members: all, clusterVersion } = cluster
   const releases = releasesOf(all)
@@ -16,7 +16,8 @@ export const versions: DoctorCheck = ({ cluster }) => {
         'upgrade the remaining members: quorate upgrade status',
       ),
     ]
-  if (supported <= clusterVersion) return []
+  // Without a leader, the version may be that of an empty state that waits for a snapshot.
+  if (supported <= clusterVersion || answering.every(({ status }) => status!.leader === null)) return []
   return [
     note(
       'the upgrade is not finished',
