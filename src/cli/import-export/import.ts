@@ -142,7 +142,7 @@ export function importFailure(error: unknown, written: number, signal: AbortSign
   }
   if (!(error instanceof ClientError) || written === 0) return error
   const { code, retryable, status, attempts, details } = error
-  return new ClientError(code, `${error.message}${part}`, {
+  return new ClientError(code, `${error.message}; stopped${part}`, {
     outcome: 'unknown',
     retryable,
     status,
