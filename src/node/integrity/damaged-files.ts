@@ -9,7 +9,7 @@ import type { NodeId } from '../../raft/index.ts'
 import type { RepairParts } from './repair.ts'
 
 const RETRY_MS = 10_000
-/** A check reads the whole manifest. */
+/** A check copies the state. If that takes longer, a later request shares its result. */
 const TIMEOUT_MS = 10_000
 
 interface VoterReport {

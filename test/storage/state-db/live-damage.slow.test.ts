@@ -143,6 +143,18 @@ it.each(['', '/records/0-0'])('no damage in the log of state/1%s lets a copy fai
   expect(await readSnapshot(state)).toBe('read')
 })
 
+it('no member relies on a state whose log has lost its end, and the next write reveals the damage', async () => {
+  const { state, where } = await open(0)
+  const write = () => new Writer(state).entry([['key', Buffer.alloc(100, 1)]]).then(() => state.drain())
+  await write()
+  expect(await state.checkFiles()).toBe(true)
+  await fs.truncate(await logIn(`${where}/records/0-0`), 50)
+  expect([await state.checkFiles(), state.damage]).toEqual([false, undefined])
+  await write()
+  expect(await state.checkFiles()).toBe(false)
+  expect(state.damage.detail).toContain('log is corrupt')
+})
+
 it('writes and compactions in progress are never taken for damage', async () => {
   const { state, where } = await open()
   for (let round = 0; round < 8; round++) {

@@ -22,6 +22,12 @@ export class StateCorruptionError extends Error {
 export const withoutAdvice = (error: Error): string =>
   error instanceof StateCorruptionError ? error.reason : error.message.replace(`. ${DAMAGE_ADVICE}`, '')
 
+/** The state still works, so this has neither the type nor the advice of a corruption. */
+export const copyFailure = ({ reason }: StateCorruptionError): Error =>
+  new Error(
+    `the state cannot be copied: ${reason}. Keep this node running, and see docs/operations/disaster-recovery.md#corruption`,
+  )
+
 /** The directory has no state that this release can use. Nothing was changed. */
 export class StateDirectoryError extends Error {
   override readonly name = 'StateDirectoryError'
