@@ -8,7 +8,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     id: 'A2',
     what: 'a retried write is applied twice',
     patches: [src('kv/execution/deduplicator.ts', "if (result !== undefined) return { kind: 'replayed', result }", '')],
-    suites: ['test/kv/coordination.test.ts', 'test/node/cluster-locks.slow.test.ts'],
+    suites: ['test/kv/coordination.slow.test.ts', 'test/node/cluster-locks.slow.test.ts'],
   },
   {
     id: 'A3a',
@@ -34,7 +34,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
         'const found = [...lease.keys]',
       ),
     ],
-    suites: ['test/kv/coordination.test.ts'],
+    suites: ['test/kv/coordination.slow.test.ts'],
   },
   {
     id: 'A5b',
@@ -90,7 +90,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
         '      yield* this.#removeLease',
       ),
     ],
-    suites: ['test/kv/coordination.test.ts', 'test/kv/state-machine-model.slow.test.ts'],
+    suites: ['test/kv/coordination.slow.test.ts', 'test/kv/state-machine-model.slow.test.ts'],
   },
   {
     id: 'A15',
@@ -219,7 +219,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     id: 'A29',
     what: 'a restarted node ignores the cluster time that it has saved',
     patches: [src('node/time/time-checkpoints.ts', '  if (saved === undefined) return 0\n', '  return 0\n')],
-    suites: ['test/system/simulation/seeds.test.ts', 'test/node/time-checkpoints.test.ts'],
+    suites: ['test/system/simulation/seeds.test.ts', 'test/node/time-checkpoints.slow.test.ts'],
     narrowedTo: '--idle',
   },
 ]
