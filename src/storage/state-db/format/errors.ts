@@ -22,13 +22,14 @@ export class StateCorruptionError extends Error {
 export const withoutAdvice = (error: Error): string =>
   error instanceof StateCorruptionError ? error.reason : error.message.replace(`. ${DAMAGE_ADVICE}`, '')
 
+const cannotCopy = (reason: string, advice: string): Error =>
+  new Error(`the state cannot be copied: ${reason}. Keep this node running. ${advice}`)
+
 /** The state still works, so this has neither the type nor the advice of a corruption. */
 export function copyFailure(error: unknown, liveDamage: StateCorruptionError | undefined): unknown {
-  const failure = (reason: string, advice: string): Error =>
-    new Error(`the state cannot be copied: ${reason}. Keep this node running. ${advice}`)
-  if (liveDamage !== undefined) return failure(liveDamage.reason, 'For the next steps, run quorate doctor')
+  if (liveDamage !== undefined) return cannotCopy(liveDamage.reason, 'For the next steps, run quorate doctor')
   if (!(error instanceof StateCorruptionError)) return error
-  return failure(
+  return cannotCopy(
     `in the copy, ${error.detail}`,
     'If this repeats, write any key, which lets the next backup find damage at the end of its files',
   )
