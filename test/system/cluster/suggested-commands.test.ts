@@ -96,16 +96,20 @@ test.each(['create spare --on n1', 'drop spare --yes'])('store %s exits with 6 i
 })
 
 test('the advice after restoring a copy does not reach the original', async () => {
-  const restore = (name, ...flags) =>
-    inMain(
+  vi.stubEnv('QUORATE_ENDPOINTS', cluster.machines[0].url)
+  const restore = async (name, ...flags) => {
+    const file = join(directory, `${name}.copy`)
+    const { stdout, stderr } = await run([
       'restore',
-      join(directory, `${name}.copy`),
+      file,
       '--copy',
       '--name=copy',
       '--data-dir',
-      join(directory, `${name}-copy`),
+      `${file}.data`,
       ...flags,
-    )
+    ])
+    return stdout.toString() + stderr
+  }
   await inOrders('backup', join(directory, 'orders.copy'))
   expect(await restore('orders', '--from', 'orders')).toContain('auth list --store main --endpoints URL_OF_THE_COPY"')
   await inMain('backup', join(directory, 'main.copy'))
