@@ -51,14 +51,14 @@ const fixedTrials = (context: BenchContext): Parameters<Measure>[] =>
 const searchedSetups = (context: BenchContext): FleetSetup[] =>
   context.fleetFaults.includes('restart') ? setupsOf(context) : []
 
-/** Covers each binary search, and one trial with a pause for each store. Further pauses use any time that is left. */
+/** Covers each binary search, and one trial with a pause after it. Further pauses use any time that is left. */
 function budgetSeconds(context: BenchContext): number {
   const trials = fixedTrials(context)
   for (const setup of searchedSetups(context)) {
     const sizes = sizesOf(context, setup)
     for (let step = 0; step < Math.log2(sizes.length + 1); step++)
       trials.push([setup, median(sizes), rollingRestart(0)])
-    if (!setup.hasTls) trials.push([setup, Math.max(...sizes), rollingRestart(context.fleetPauses[0] ?? 0)])
+    trials.push([setup, Math.max(...sizes), rollingRestart(context.fleetPauses[0] ?? 0)])
   }
   return trials.reduce((sum, [{ hasTls }, clients, fault]) => sum + trialBudgetMs(clients, hasTls, fault), 0) / 1_000
 }

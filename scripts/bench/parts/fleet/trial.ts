@@ -26,8 +26,9 @@ export interface FleetTrialResult {
 /** Typical durations on two cores. */
 const startMsOf = (clients: number, hasTls: boolean): number => 6_000 + clients * (hasTls ? 10 : 6)
 const FAULT_MS = 15_000
-/** Added to the time limit of each phase, so that a slow fleet does not count as a failed one. */
-const OVERRUN_MS = 45_000
+/** These limits are generous, so that a slow fleet, or a shutdown delay of its nodes, does not count as a failure. */
+const START_OVERRUN_MS = 45_000
+const FAULT_MS_MAX = 120_000
 
 export const trialBudgetMs = (clients: number, hasTls: boolean, { waitsMs }: FleetFault): number =>
   startMsOf(clients, hasTls) + FAULT_MS + waitsMs + OBSERVED_MS_MIN
@@ -54,7 +55,7 @@ async function measure(
 ): Promise<FleetTrialResult> {
   let groups: readonly string[]
   try {
-    groups = await fleet.startClients(OVERRUN_MS + 2 * startMsOf(clients, setup.hasTls))
+    groups = await fleet.startClients(START_OVERRUN_MS + 2 * startMsOf(clients, setup.hasTls))
   } catch (error) {
     return { outcome: { kind: 'did not start', reason: String(error) } }
   }
@@ -63,7 +64,7 @@ async function measure(
   let idle: IdleCost | undefined
   try {
     if (measuresIdleCost) idle = await idleCost(fleet, RENEWAL_MS)
-    const limitMs = OVERRUN_MS + FAULT_MS + fault.waitsMs + OBSERVED_MS_MAX
+    const limitMs = FAULT_MS_MAX + fault.waitsMs + OBSERVED_MS_MAX
     const effect = await within(limitMs, observe(fleet, fault))
     if (effect === undefined) throw new Error(`the fault and its observation took more than ${limitMs} ms`)
     return { idle, outcome: { kind: 'observed', ...effect } }
