@@ -1,5 +1,5 @@
 // Generates the published page. Its own text describes only the method; every figure comes from the results,
-// except for those of a separate test in maintenance.md.
+// except for those in separate-runs.md.
 import { readFileSync } from 'node:fs'
 import { markdownTable, titledTable, type BenchResults, type RunDescription } from '../report.ts'
 
@@ -22,7 +22,7 @@ const INTRODUCTION = `# Benchmarks
 
 <!-- Generated from benchmarks.json by scripts/bench/publish. Do not edit. -->
 
-This page compares Quorate with etcd. Except for the [cost of maintenance](#cost-of-maintenance), all figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
+This page compares Quorate with etcd. Except for [a paced rollout](#a-paced-rollout) and the [cost of maintenance](#cost-of-maintenance), all figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
 
 ![Workloads, idle cost and failover of Quorate and etcd, as in the tables below](benchmarks.svg)`
 
@@ -69,5 +69,5 @@ export function pageOf({ run, results }: BenchResults): string {
     for (const table of result?.tables ?? [])
       if (table.isDetail !== true && table.rows.length > 0) blocks.push(titledTable(table))
   }
-  return [...blocks, readFileSync(new URL('maintenance.md', import.meta.url), 'utf8')].join('\n\n')
+  return [...blocks, readFileSync(new URL('separate-runs.md', import.meta.url), 'utf8')].join('\n\n')
 }
