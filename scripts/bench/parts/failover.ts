@@ -97,7 +97,7 @@ function outageTable(rows: readonly Row[], faults: number): Table {
     rows: [...new Set(rows.map(({ fault }) => fault))].map((fault) =>
       [fault].concat(stores.map((store) => cell(fault, store))),
     ),
-    caption: `Each fault occurs ${faults} times with the store's default election timeout, under ${loads}; a freeze lasts ${FREEZE_MS / 1_000} s, because a shorter one [lengthens Quorate's next timeout](../reference/guarantees.md#slowness).`,
+    caption: `Each fault occurs ${faults} times with the store's default election timeout, at ${loads}; a freeze lasts ${FREEZE_MS / 1_000} s, because a shorter one [lengthens Quorate's next timeout](../reference/guarantees.md#slowness).`,
   }
 }
 

@@ -92,7 +92,7 @@ function tableOf(context: BenchContext, stores: Readonly<Record<string, Samples>
     return [name as string].concat(found.map((values) => rangeCell(values && summarize(values), format)))
   })
   const caption = [
-    `The ${whole(churn)} transactions also write ${mebibytes(churn * DOCUMENTS.bytes)} MiB to ${DOCUMENTS.count} documents, and leave ${whole(LIVE_KEYS)} jobs and ${whole(LIVE_KEYS)} sessions.`,
+    `The jobs and sessions pass through ${whole(churn)} transactions, which also write ${mebibytes(churn * DOCUMENTS.bytes)} MiB to ${DOCUMENTS.count} documents, and leave ${whole(LIVE_KEYS)} jobs and ${whole(LIVE_KEYS)} sessions.`,
     `Both stores are set to keep ${whole(revisionsKept(context))} revisions, which is not the default of either.`,
     'Quorate has `--history-revisions`, and also keeps retained versions of deleted keys.',
     'etcd is compacted by its client, and has the same number as its `--snapshot-count`.',

@@ -17,6 +17,7 @@ interface MixClient {
 }
 
 const CALLERS = 4
+const VALUE_BYTES = 100
 
 export const sparseWrites: Part = {
   name: 'sparse-writes',
@@ -45,12 +46,12 @@ async function run(context: BenchContext): Promise<PartResult> {
     title: `After ${whole(context.churn)} puts, each followed by ${reads} gets`,
     head: ['', ...results.map(({ name }) => name)],
     rows: [
-      ['Private memory of the largest node after a mixed load, MiB', ...cells(Math.max)],
+      [`Private memory of the largest node after a mixed load on ${ORDERS} keys, MiB`, ...cells(Math.max)],
       ['The same for the smallest node, MiB', ...cells(Math.min)],
     ],
-    caption: `${CALLERS} callers of the npm clients use ${ORDERS} keys at the leader without pauses, and memory is read once, at the end, so it includes garbage.`,
+    caption: `${CALLERS} callers send these requests to the leader without pauses, through Quorate's client or etcd3. They write values of ${VALUE_BYTES} bytes, and half of the gets read a document of ${CATALOG.length} bytes. The load runs once. Memory is read at its end, and includes garbage.`,
   })
-  return { title: 'Memory under an ordinary load', tables: [table], notes: [], raw: results }
+  return { title: 'Memory after a mixed load', tables: [table], notes: [], raw: results }
 }
 
 async function connect({ system }: Subject, module: string | undefined, { etcd3 }: BenchContext): Promise<MixClient> {
@@ -74,7 +75,7 @@ async function connect({ system }: Subject, module: string | undefined, { etcd3 
 async function runMix(client: MixClient, writes: number): Promise<void> {
   const call = async (_: unknown, caller: number): Promise<void> => {
     for (let round = caller; round < writes; round += CALLERS) {
-      const [key, value] = [`orders/${round % ORDERS}`, String(round).padEnd(100)]
+      const [key, value] = [`orders/${round % ORDERS}`, String(round).padEnd(VALUE_BYTES)]
       await client.put(key, value)
       const read = async (_: unknown, nth: number): Promise<void> =>
         strictEqual(await client.get(nth % 2 ? key : 'catalog'), nth % 2 ? value : CATALOG)

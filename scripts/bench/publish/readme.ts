@@ -12,12 +12,14 @@ const SHOWN = new Set([
   'Put, one client with 256 callers',
   'Get, one client with 256 callers',
   'Put, 64 clients',
+  'Get, 64 clients',
   'A free lock on a cold cluster',
   '8 clients update one key in transactions',
   'Private memory of an idle node',
-  'Private memory of the largest node after a mixed load',
+  'Private memory of the largest node after a mixed load on 200 keys',
   'Restart of a killed follower until it is ready',
   'Leader killed',
+  'Leader frozen with SIGSTOP',
 ])
 
 /** Replaces the text between the markers. */
@@ -28,9 +30,9 @@ export function withResults(readme: string, results: BenchResults): string {
   const blocks = [
     `${software.quorate ?? 'Quorate'} and ${software.etcd ?? 'etcd'} ran with three nodes each, and shared one machine with their clients: ${machine}.`,
     tableOf('Operations per second', ETCD_CLIENTS, workloadHeadlines(results), ({ name }) => name),
-    'Ratios are Quorate divided by etcd. More cores favour etcd. Quorate batches only calls that share a client. A cold cluster has had no warm-up, like one with little load.',
+    'Ratios are Quorate divided by etcd. More cores should favour etcd. Quorate batches only calls that share a client. A cold cluster has had no warm-up, like one with little load.',
     tableOf('Lower is better', ['etcd'], clusterHeadlines(results), ({ name, unit }) => `${name}, ${unit}`),
-    "Quorate's default election timeout is 300 ms, and etcd's 1,000 ms.",
+    'Quorate detects a killed process by its closed port. Other failures wait for the election timeout, which is 300 ms by default, and 1,000 ms in etcd.',
   ]
   return [readme.slice(0, start) + START, ...blocks, readme.slice(end)].join('\n\n')
 }

@@ -18,7 +18,7 @@ export const nameOfSetup = ({ store, hasTls }: FleetSetup): string => `${store.n
 
 export const limitTable = (searches: ReadonlyMap<FleetSetup, FleetSearch>): Table => ({
   title: 'Clients that hold through a rolling restart',
-  head: ['', 'Largest fleet that held', 'Smallest fleet that failed', 'Pause with which that fleet held'],
+  head: ['', 'Largest fleet that held', 'Smallest fleet that failed', 'That fleet with pauses'],
   rows: [...searches].map(([setup, search]) => [nameOfSetup(setup)].concat(limitCells(search))),
   caption: `Each client mirrors a prefix and registers a key with a TTL of ${TTL_SECONDS} s, and a fleet holds if no registration expires and all clients have recovered ${OBSERVED_MS_MAX / 1_000} s after the fault has ended; a mirror's delay can be longer, because it includes time during the fault.`,
 })
@@ -28,7 +28,7 @@ function limitCells(search: FleetSearch): string[] {
   const absent = search.next()?.pauseSeconds === 0 ? NOT_MEASURED : 'none'
   const sizes = [largestHeld, smallestFailed].map((size) => (size === undefined ? absent : whole(size)))
   if (paused === undefined) return [...sizes, smallestFailed === undefined ? '' : NOT_MEASURED]
-  return [...sizes, `${paused.hasHeld ? '' : 'failed with '}${paused.pauseSeconds} s`]
+  return [...sizes, `${paused.hasHeld ? 'held' : 'failed'} with ${paused.pauseSeconds} s`]
 }
 
 export const trialTable = (rows: readonly FleetRow[]): Table => ({
@@ -61,7 +61,7 @@ function outcomeCells(outcome: FleetOutcome, clients: number): string[] {
     hasHeld(outcome) ? 'held' : 'failed',
     onePlace(faultMs / 1_000),
     whole(expired),
-    unhealthy > 0 ? `${whole(unhealthy)} not recovered` : onePlace(mirrorsMaxMs / 1_000),
+    unhealthy > 0 ? `${whole(unhealthy)} clients did not recover` : onePlace(mirrorsMaxMs / 1_000),
     onePlace(cpu.servers / 1e6),
     onePlace(cpu.clients / 1e6),
     handshakes === undefined ? '' : onePlace(handshakes / clients),
