@@ -1,4 +1,5 @@
 // Checks every view and dialog with axe's rules for WCAG AA, in both themes and at the widths of a desktop and a phone.
+// It also checks that the page fits that width, which axe does not.
 import assert from 'node:assert/strict'
 import axe from 'axe-core'
 import type { Browser, Page } from 'playwright-core'
@@ -8,6 +9,7 @@ import { chooseFolderAction } from './folders.ts'
 import { UiSession, type Steps } from './session.ts'
 
 const TAGS = ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa']
+const LONG_KEY = 'tenants/a-customer-with-a-long-and-descriptive-name/production/gateway'
 
 const view =
   (place: string, selector: string) =>
@@ -54,6 +56,20 @@ const STATES: Steps = {
   },
   'renaming a folder': dialog((session) => chooseFolderAction(session, 'app/', 'Rename')),
   'deleting a folder': dialog((session) => chooseFolderAction(session, 'app/', 'Delete')),
+  async 'a long name, and a search in a value that scrolls'(session) {
+    const yaml = `# timeout\ntimeout: 30\nname: "timeout" # timeout\n${'# more\n'.repeat(200)}`
+    await session.client.put(LONG_KEY, yaml, { contentType: 'application/yaml' })
+    await session.open(`#/keys/tenants/?key=${LONG_KEY}`)
+    await session.page.locator('.cm-content', { hasText: 'timeout' }).press('Control+f')
+    await session.page.keyboard.type('timeout')
+    await session.page.keyboard.press('Enter')
+    await session.page.locator('.cm-searchMatch-selected').waitFor()
+  },
+  async 'a binary value that scrolls'(session) {
+    await session.client.put('app/binary', Buffer.alloc(5_000, 255))
+    await session.open('#/keys/app/?key=app/binary')
+    await session.page.locator('.cm-content', { hasText: /ff/i }).waitFor()
+  },
   Cluster: view('#/cluster/', 'article'),
   Locks: view('#/locks/', 'td'),
   Metrics: view('#/figures/', '.charts canvas'),
@@ -66,10 +82,15 @@ const STATES: Steps = {
   },
   async 'the login'({ client, cluster, page }) {
     await page.context().setOffline(false)
-    await using admin = new Client({ endpoints: cluster.urls, token: (await client.auth.init()).token })
+    const { token } = await client.auth.init()
+    await using admin = new Client({ endpoints: cluster.urls, token })
     await client.close()
     await admin.auth.change({ mode: 'enforce' })
-    await page.getByLabel('Token').waitFor()
+    await page.getByLabel('Token').fill(token)
+  },
+  async 'an account'(session) {
+    await session.page.keyboard.press('Enter')
+    await session.sees('admin: log out')
   },
 }
 
@@ -80,6 +101,8 @@ async function violationsOn(page: Page): Promise<string[]> {
       await page.setViewportSize({ width, height: 720 })
       await page.emulateMedia({ colorScheme })
       await page.locator(`html[data-theme=${colorScheme}]`).waitFor()
+      const pageWidth = await page.evaluate<number>('document.documentElement.scrollWidth')
+      if (pageWidth > width) found.push(`${colorScheme}, ${width} px: the page is ${pageWidth} px wide`)
       const options = JSON.stringify({ runOnly: TAGS, resultTypes: ['violations'] })
       const violations = await page.evaluate<axe.Result[]>(`axe.run(${options}).then((all) => all.violations)`)
       for (const { id, nodes } of violations)

@@ -46,6 +46,9 @@ const highlightStyle = HighlightStyle.define([
   { tag: [tags.comment, tags.meta], color: 'var(--muted)', fontStyle: 'italic' },
 ])
 
+/** The syntax colors have too little contrast on the backgrounds of these. */
+const MARKED = ['.cm-searchMatch', '.cm-selectionMatch', '.cm-changedText', '.cm-deletedText']
+
 const editorTheme = EditorView.theme({
   '&': { height: '100%', backgroundColor: 'transparent', color: 'var(--text)', fontSize: 'var(--code-size)' },
   '&.cm-focused': { outline: 'none' },
@@ -82,7 +85,7 @@ const editorTheme = EditorView.theme({
   '.cm-deletedChunk': { backgroundColor: 'var(--removed) !important', paddingLeft: '6px' },
   '.cm-changedText': { background: 'var(--added-text) !important' },
   '.cm-deletedText, .cm-deletedChunk .cm-deletedText': { background: 'var(--removed-text) !important' },
-  '.cm-changedText, .cm-changedText *, .cm-deletedText': { color: 'var(--text) !important' },
+  [MARKED.map((mark) => `${mark}, ${mark} *`).join()]: { color: 'var(--text) !important' },
   '.cm-collapsedLines': { background: 'var(--raised) !important', color: 'var(--muted) !important' },
 })
 
@@ -161,7 +164,7 @@ function extensionsFor(options: EditorOptions): Extension[] {
       : []),
     EditorState.readOnly.of(isReadOnly),
     EditorView.lineWrapping,
-    EditorView.contentAttributes.of({ 'aria-label': label }),
+    EditorView.contentAttributes.of({ 'aria-label': label, tabindex: '0' }),
     EditorView.updateListener.of(({ docChanged }) => {
       if (docChanged) onChange?.()
     }),
