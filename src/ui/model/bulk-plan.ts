@@ -70,7 +70,7 @@ export function destinationError({ name, isKey }: KeyScope, destination: UiKey):
   if (destination === '' || destination === name) return 'Enter a new name.'
   if (isKey) return destination.endsWith('/') ? 'Enter the name of the key after the last slash.' : undefined
   if (!destination.startsWith(name) && !name.startsWith(destination)) return undefined
-  return `${labelOf(name)} and ${labelOf(destination)} overlap. Choose a folder that is neither inside nor around this one.`
+  return `${labelOf(name)} and ${labelOf(destination)} overlap. Neither folder may contain the other.`
 }
 
 /** The parents of `a/b/c`, and of the folder `a/b/`, are the keys `a` and `a/b`. */

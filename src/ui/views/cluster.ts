@@ -40,23 +40,25 @@ export function Cluster() {
         <i class=${failure === undefined ? 'dot' : 'dot bad'}></i>
         ${isForbidden ? 'This account has no permission to view the cluster' : failure === undefined ? 'Loading …' : `No response for ${duration(ageMs)}`}
       </h1>
-      ${failure !== undefined && cluster !== undefined && html`<${LastMembers} cluster=${cluster} />`}
+      ${failure !== undefined && cluster !== undefined && html`<${LastMembers} cluster=${cluster} self=${status?.name} />`}
     <//>
   `
 }
 
 /** While this node is unreachable, the state of the members is unknown, so only links to them are shown. */
-const LastMembers = ({ cluster: { members } }: { cluster: ClusterStatus }) => html`
+const LastMembers = ({ cluster: { members }, self }: { cluster: ClusterStatus; self: string | undefined }) => html`
   <p class="hint">The cluster status is unavailable from this node. Try another member:</p>
   <div class="cards">
-    ${members.map(
-      ({ id, name, url, peer }) => html`
-        <article class="card" key=${id}>
-          <h2><i class="dot"></i>${name}</h2>
-          <p>${url === null ? peer : html`<a href=${url} rel="noreferrer">${url}</a>`}</p>
-        </article>
-      `,
-    )}
+    ${members
+      .filter(({ name }) => name !== self)
+      .map(
+        ({ id, name, url, peer }) => html`
+          <article class="card" key=${id}>
+            <h2><i class="dot"></i>${name}</h2>
+            <p>${url === null ? peer : html`<a href=${url} rel="noreferrer">${url}</a>`}</p>
+          </article>
+        `,
+      )}
   </div>
 `
 

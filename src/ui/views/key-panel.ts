@@ -146,7 +146,7 @@ function Warnings({ session, shown }: { session: KeySession; shown: EditorConten
       ? 'This value has not been saved.'
       : entry === undefined
         ? `${disappearance} while you were editing. Saving will recreate it.`
-        : `Another client saved revision ${count(entry.revision)} while you were editing. Your version is in green, theirs in red.`
+        : `Another client saved revision ${count(entry.revision)} while you were editing. Your version is in green, with line numbers, and theirs in red.`
   return html`<p class=${isConflict === true ? 'strip warning' : 'strip'} role="alert">
     <span>${text}</span>
     <button type="button" onClick=${() => session.show({ entry })}>

@@ -41,16 +41,18 @@ export function Banner() {
   const { failure, ageMs, status, cluster } = useHealth()
   const stale = useObservable(staleness)
   const now = useObservable(clock)
+  const staleMs = stale === undefined ? 0 : stale.ageMs + ageOf(stale.at, now)
   if (failure !== undefined) {
     const others = cluster?.members.filter(({ name, url }) => name !== status?.name && url !== null) ?? []
     return html`<p class="banner bad">
       <b role="alert">${failure}</b>
-      <span>${`The data shown is ${duration(ageMs)} old. Your edits are kept while the UI reconnects.`}</span>
+      <span
+        >${`The data shown is ${duration(Math.max(ageMs, staleMs))} old. Your edits are kept while the UI reconnects.`}</span
+      >
       ${others.map(({ name, url }) => html`<a href=${url} target="_blank" rel="noreferrer">Open ${name}</a>`)}
     </p>`
   }
   if (stale === undefined) return null
-  const staleMs = stale.ageMs + ageOf(stale.at, now)
   const age = staleMs < 1_000 ? '' : `, ${duration(staleMs)} old`
   const hasLeader = status?.leader !== null && cluster?.tolerance !== null
   return html`<p class="banner">
