@@ -3,7 +3,7 @@
 import pino from 'pino'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
-import { ALLOWED } from '../../src/client/options/option-checks.ts'
+import { ALLOWED, checkOptions } from '../../src/client/options/option-checks.ts'
 import { buildApp } from '../../src/server/http/app.ts'
 import { startPausedNode } from '../support/observed-node.ts'
 
@@ -89,8 +89,16 @@ describe.each(PATHS)('%s with %j', (method, base, read) => {
     const [given, expected] = OPTIONS[name]
     const value = typeof given === 'function' ? await given() : given
     expect(await callsOf(read, base)).not.toMatch(expected)
-    expect(await callsOf(read, { ...base, [name]: value })).toMatch(expected)
+    const remedy = `${name} is lost in the URL or the batch; see "Adding a read option" in CONTRIBUTING.md`
+    expect(await callsOf(read, { ...base, [name]: value }), remedy).toMatch(expected)
   })
+})
+
+/** `at` is checked when it is converted to text. */
+const CHECKED = [...new Set(PATHS.flatMap(([method]) => [...ALLOWED[method]]))].filter((name) => name !== 'at')
+
+test.each(CHECKED)('the value of %s is checked', (name) => {
+  expect(() => checkOptions({ [name]: Symbol() }, new Set([name])), 'add it to expectationOf').toThrow(name)
 })
 
 test('every method with the options of a read has a path', () => {
