@@ -21,7 +21,12 @@ const expired = { ...held, expired: 1 }
 test.each([
   ['all hold', () => held, 2, ['5', 'none', '']],
   ['a pause helps', (clients, pause) => (clients < 5 || pause >= 10 ? held : expired), 3, ['3', '5', 'held with 10 s']],
-  ['a long pause helps', (clients, pause) => (clients < 3 || pause >= 20 ? held : expired), 4, ['1', '3', 'held with 20 s']],
+  [
+    'a long pause helps',
+    (clients, pause) => (clients < 3 || pause >= 20 ? held : expired),
+    4,
+    ['1', '3', 'held with 20 s'],
+  ],
   ['mirrors stay stale', () => ({ ...held, unhealthy: 1 }), 4, ['none', '1', 'failed with 20 s']],
   [
     'a fleet does not start',
