@@ -33,11 +33,12 @@ export class Skips implements Reporter {
   }
 }
 
-/** A test that a filter has excluded has no reason, and is not listed. */
+/** A test that a filter has excluded is not listed. */
 function skipsOf(module: TestModule): string[] {
   const reasons = [...module.children.allTests()].flatMap((test) => {
     const result = test.result()
-    return result.state === 'skipped' ? (result.note ?? []) : []
+    if (result.state !== 'skipped') return []
+    return result.note ?? (test.options.mode === 'run' ? 'no reason was given' : [])
   })
   return [...new Set(reasons)].map((reason) => `${reason} (${reasons.filter((one) => one === reason).length} skipped)`)
 }

@@ -9,6 +9,7 @@ import { Client } from '../../src/client/index.ts'
 import { claimBlock, until } from '../support/real-cluster.ts'
 import { commandLine, freeBasePort, isAlive, quorate, type RunningCli } from './process-harness.ts'
 import { waitFor } from '../support/wait-for.ts'
+import { programFor } from '../support/programs.ts'
 
 let directory = ''
 let running: RunningCli | undefined
@@ -45,7 +46,8 @@ it('runs a cluster that survives a kill, restarts the node, and exits with 0 lea
   expect(pids.filter(isAlive)).toEqual([])
 })
 
-it('keeps only its own files out of Git, and says how to start afresh if some are missing', async () => {
+it('keeps only its own files out of Git, and says how to start afresh if some are missing', async (context) => {
+  programFor(context, 'git')
   const args = ['dev', '--nodes=1', '--tls', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`]
   writeFileSync(join(directory, '.gitignore'), '*.log\n')
   running = quorate(args)

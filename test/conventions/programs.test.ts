@@ -16,3 +16,13 @@ test('scripts/ci/install-programs.sh names every other program', () => {
   expect(used).toContain('cc')
   expect(used.filter((name) => !PRESENT.includes(name) && !isInstalled(name))).toEqual([])
 })
+
+test('a test file finds every other program with programFor before it starts it', () => {
+  const unguarded = find(['test/**/*.test.ts']).flatMap((file) => {
+    const text = readFileSync(file, 'utf8')
+    return Array.from(text.matchAll(USE), ([, name]) => name)
+      .filter((name) => !PRESENT.includes(name) && !text.includes(`(context, '${name}'`))
+      .map((name) => `${file}: ${name}`)
+  })
+  expect(unguarded).toEqual([])
+})

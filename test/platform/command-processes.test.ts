@@ -6,6 +6,7 @@ import { listProcesses, processesOfPs, treeOf } from '../../src/platform/process
 import { Terminator } from '../../src/cli/locks/terminator.ts'
 import { waitFor } from '../support/wait-for.ts'
 import { skipWithout } from '../support/systems.ts'
+import { programFor } from '../support/programs.ts'
 
 let shell: ChildProcess | undefined
 afterEach(() => {
@@ -58,7 +59,8 @@ test('a tree finds already orphaned processes by their marker', async (context) 
   await waitFor(() => expect(tree.isAnyAlive()).toBe(false))
 })
 
-test('ps and /proc agree', () => {
+test('ps and /proc agree', (context) => {
+  programFor(context, 'ps')
   const self = { pid: process.pid, parent: process.ppid }
   expect(processesOfPs()).toContainEqual(expect.objectContaining(self))
   expect(listProcesses()).toContainEqual(expect.objectContaining(self))

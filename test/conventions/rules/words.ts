@@ -89,20 +89,11 @@ export function checkUnfinishedMarkers(files: readonly Pick<SourceFile, 'path' |
   )
 }
 
-/**
- * Rejects focused tests, and skipped tests without a comment on the same or the previous line. `skipIf` and `runIf` are
- * always rejected, because they cannot report a reason.
- */
+/** Rejects focused tests, and the ways to skip a test that cannot report a reason. */
 export function checkSkippedTests(files: readonly SourceFile[]): Violation[] {
-  return files.flatMap(({ path, text, code }) => {
-    const lines = text.split('\n')
-    return [
-      ...code.matchAll(/\b(?:test|it|describe|suite)\b(?:\.\w+)*\.(only|skipIf|runIf|skip|todo|fails)\b/g),
-    ].flatMap((match) => {
-      const line = lineAt(text, match.index)
-      const hasReason = `${lines[line - 2] ?? ''}\n${lines[line - 1]}`.includes('//')
-      if (!/only|If/.test(match[1]!) && hasReason) return []
-      return [{ path, line, rule: 'skipped test', detail: `.${match[1]} without a reason` }]
-    })
-  })
+  return files.flatMap(({ path, text, code }) =>
+    [...code.matchAll(/\b(?:test|it|describe|suite)\b(?:\.\w+)*\.(only|skipIf|runIf|skip|todo|fails)\b/g)].map(
+      (match) => ({ path, line: lineAt(text, match.index), rule: 'skipped test', detail: `.${match[1]}` }),
+    ),
+  )
 }

@@ -11,6 +11,7 @@ import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { npmInstall, pack } from '../../support/packages.ts'
+import { programFor } from '../../support/programs.ts'
 import { until } from '../../support/real-cluster.ts'
 import { checkLinks } from '../../conventions/rules/links.ts'
 import { describeViolation } from '../../conventions/rules/source.ts'
@@ -105,7 +106,8 @@ test('the package has no overrides, because they do not apply to its users', asy
 
 test('the CLI from the tarball runs a node, writes and reads a key, and shuts down', () => expectWorkingCli(folder))
 
-test('the CLI from a git URL does the same', async () => {
+test('the CLI from a git URL does the same', async (context) => {
+  programFor(context, 'git')
   const repository = join(workspace, 'repository')
   const manifests = [
     'package.json',
