@@ -32,6 +32,7 @@ const STATES: Steps = {
   async Live({ client, page }) {
     for (const port of [80, 81]) await client.put('app/json', `{\n  "port": ${port},\n  "tls": true,\n  "host": "a"\n}`)
     await client.put('app/folder/login', 'ada', { ttlMs: 3_600_000 })
+    await client.put('app/x', 'a short name')
     await client.put('app/gone', 'text')
     await client.delete('app/gone')
     await client.lock('nightly', { owner: 'worker' })

@@ -81,6 +81,6 @@ export function Account() {
   }, [current])
   if (current === '') return null
   return html`<button class="quiet" type="button" title="Forget the token" onClick=${logOut}>
-    <span>${name === '' ? 'Log out' : `${name}: log out`}</span>
+    ${name === '' ? 'Log out' : html`<span>${name}:</span> log out`}
   </button>`
 }
