@@ -98,8 +98,10 @@ async function open(options: EmbedOptions, { config: loaded, warnings }: LoadedC
   if (options.thread === 'worker') return WorkerSupervisor.start({ ...options, dataDir: config.dataDir }, logger)
   const hasPeers = options.cluster !== undefined || options.join !== undefined
   const hasHttp = typeof options.listen === 'string' || options.settings?.['listen'] !== undefined
+  // The default URL would send clients to whichever program has the default port.
+  const advertise = hasHttp || options.settings?.['advertise'] !== undefined ? config.advertise : undefined
   const { InProcessSupervisor } = await loadModule(import('./supervisor.ts'))
-  const supervisor = new InProcessSupervisor(config, logger, { hasHttp, hasPeers })
+  const supervisor = new InProcessSupervisor({ ...config, advertise }, logger, { hasHttp, hasPeers })
   await supervisor.start()
   return supervisor
 }

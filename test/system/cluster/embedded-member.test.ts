@@ -20,6 +20,8 @@ test.each(['main', 'worker'])(
     await using node = await startNode({ name, dataDir, thread, join: [flag('--join')], settings })
     const client = node.client({ timeoutMs: 60_000, followAdvertised: true })
     await client.put('thread', thread)
+    const { members } = await client.cluster()
+    expect(members.find((member) => member.name === name).url, 'it has no listen option').toBeNull()
     const main = await client.store('main')
     expect((await main.get('thread')).text()).toBe(thread)
 
