@@ -114,7 +114,8 @@ it('a power failure leaves a restore either complete or repeatable', async (cont
 it('a single node whose directory is deleted exits, and asks not to be restarted as an empty store', async () => {
   const node = await singleNode()
   await node.start().ready()
-  fs.rmSync(node.dataDir, { recursive: true, maxRetries: 5 })
+  // While the node changes its files, rmSync can return without an error before it has removed them all.
+  while (fs.existsSync(node.dataDir)) fs.rmSync(node.dataDir, { recursive: true, maxRetries: 5 })
   expect(await node.exit()).toBe(7)
   expect(node.output).toContain('was deleted or moved while this node was running')
 })
