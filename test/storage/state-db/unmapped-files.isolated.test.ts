@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { LEVELDB_DEFAULTS } from '../../../src/storage/state-db/disk/leveldb-options.ts'
 import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
@@ -56,5 +56,12 @@ describe('LevelDB files', () => {
 
     await keepFilesUnmapped(join(directory, 'again'))
     expect(mappedTables()).toHaveLength(1_000)
+
+    // A worker thread has its own copy of the module, but shares LevelDB's locks with the whole process.
+    vi.resetModules()
+    const copy = await import('../../../src/storage/state-db/disk/unmapped-files.ts')
+    await copy.keepFilesUnmapped(maps)
+    expect(existsSync(maps)).toBe(false)
+    expect(await mappedByReading('in a copy')).toEqual([])
   })
 })

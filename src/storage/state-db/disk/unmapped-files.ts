@@ -57,6 +57,10 @@ async function openEmptyTables(directory: string): Promise<unknown> {
     await db.open(options)
     await db.getMany(Array.from({ length: MAPS }, (_, nth) => keyOf(nth)))
     return db
+  } catch (error) {
+    // Another thread has already used up the mappings with a database at this path.
+    if (String((error as Error).cause).endsWith('already held by process')) return undefined
+    throw error
   } finally {
     rmSync(directory, { recursive: true, force: true })
   }
