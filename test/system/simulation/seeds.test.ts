@@ -40,6 +40,10 @@ describe('a cluster under faults keeps its guarantees', () => {
     expect(Object.keys(counts)).toEqual(expect.arrayContaining([...reached, 'late-replay', 'late-key-replay']))
   })
 
+  // A member with a slow disk confirms a session of 2 s after 6 s, so the session's first write is rejected.
+  it('seed 270103020 with --bursts lets a session expire without a fault', async () =>
+    expectPassed(await runSeed(270103020, { hasBursts: true }), '--bursts '))
+
   it('seeds with --idle', async () => {
     const counts = {}
     for (const seed of IDLE) {

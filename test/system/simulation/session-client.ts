@@ -10,9 +10,13 @@ import { drawMs } from './links.ts'
 import type { Caller, Reply, Request } from './workload.ts'
 
 const ATTEMPTS_MAX = 5
+/** The code of a write whose session is gone after its TTL. An earlier loss has the code SESSION_GONE. */
+export const SESSION_EXPIRED = 'SESSION_EXPIRED'
 
 interface Session {
   readonly id: string
+  /** The TTL cannot end sooner, because it starts after the request that opens the session is sent. */
+  readonly expiresMsMin: number
   next: number
 }
 
@@ -47,8 +51,10 @@ export class SessionClient implements Caller {
   #open(timeoutMs: number, done: (session: Session | undefined) => void): void {
     const id = [this.#prng.uint32(), this.#prng.uint32()].map((part) => part.toString(16).padStart(8, '0')).join('')
     const command = { op: 'session-open' as const, session: id, ttlMs: this.#prng.pick([2_000, 10_000, 300_000]) }
+    const expiresMsMin = this.#cluster.world.nowMs + command.ttlMs
     this.#direct.ask({ kind: 'command', command, isUnique: true, isAcquired: false, timeoutMs }, (reply) => {
-      this.#session = reply.kind === 'result' && reply.result.kind === 'session' ? { id, next: 1 } : undefined
+      this.#session =
+        reply.kind === 'result' && reply.result.kind === 'session' ? { id, expiresMsMin, next: 1 } : undefined
       done(this.#session)
     })
   }
@@ -71,9 +77,11 @@ export class SessionClient implements Caller {
       this.#direct.ask(request, (reply) => {
         if (reply.kind === 'result') {
           if (isGone(reply.result)) this.#session = undefined
+          const isExpired = isGone(reply.result) && this.#cluster.world.nowMs >= session.expiresMsMin
+          const code = isExpired ? SESSION_EXPIRED : 'SESSION_GONE'
           // The outcome of the earlier writes stays unknown.
           if (!isForgotten(reply.result)) done({ kind: 'result', result: firstOf(reply.result) })
-          else done(isUnclear ? { kind: 'unknown' } : { kind: 'not-applied', code: 'SESSION_GONE' })
+          else done(isUnclear ? { kind: 'unknown' } : { kind: 'not-applied', code })
           return
         }
         isUnclear ||= reply.kind === 'unknown'

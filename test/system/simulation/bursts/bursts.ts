@@ -5,6 +5,7 @@ import type { Prng } from '../../../../src/lib/prng.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { callerOf } from '../direct-client.ts'
 import type { Member } from '../member.ts'
+import { SESSION_EXPIRED } from '../session-client.ts'
 import type { SimulatedHttp } from '../simulated-http.ts'
 import type { Caller, Reply, Request, Workload } from '../workload.ts'
 import { BurstClient } from './burst-client.ts'
@@ -224,6 +225,7 @@ const UNAVAILABLE = new Set(['TIMEOUT', 'NO_LEADER', 'NOT_READY', 'OVERLOADED', 
 
 function failureOf(request: Request, reply: Reply): string | undefined {
   if (reply.kind === 'unknown') return 'the outcome is unknown'
-  if (reply.kind !== 'not-applied') return undefined
+  // A slow member may confirm a short session only after its TTL.
+  if (reply.kind !== 'not-applied' || reply.code === SESSION_EXPIRED) return undefined
   return request.kind !== 'command' || UNAVAILABLE.has(reply.code) ? reply.code : undefined
 }
