@@ -1,4 +1,5 @@
-// A watch whose events do not fit in the memory budget waits, and then delivers what any other watch delivers.
+// A watch whose events do not fit in the memory budget waits, and then delivers what any other watch delivers. An event
+// keeps only the memory that it is charged for.
 import { expect, it } from 'vitest'
 import { MemoryBudget, Reservation } from '../../src/server/budget/memory-budget.ts'
 import { WatchReservation } from '../../src/server/budget/watches.ts'
@@ -28,4 +29,17 @@ it.each([
   other.close()
   await expect.poll(() => limited.heard).toEqual(unlimited.heard)
   expect(budget.usedBytes).toBe(0)
+})
+
+it.each([
+  ['the window', 'before'],
+  ['a page of the history', 'after'],
+])('keeps no larger buffer alive in %s', async (_name, start) => {
+  const fixture = new WatchFixture()
+  const value = Buffer.alloc(65_536, 'v').subarray(0, 100)
+  if (start === 'before') await fixture.started()
+  fixture.change(['a', value])
+  const reader = await fixture.started({ fromRevision: 2 })
+  expect(fixture.state.historyReads).toBe(start === 'before' ? 0 : 1)
+  expect(reader.arrays.flat().map(({ entry }) => entry.value.buffer.byteLength)).toEqual([100])
 })

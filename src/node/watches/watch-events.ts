@@ -32,8 +32,9 @@ export class SharedChange {
   /** The pending read of the previous value. Its result is not kept, because it may be large. */
   #previous: Promise<KeyEntry | undefined> | undefined
 
+  /** Copies the value, which may be a view of a whole log entry or of the Buffer pool. */
   constructor(record: KeyRecord) {
-    this.record = record
+    this.record = record.value === undefined ? record : { ...record, value: ownBytes(record.value) }
   }
 
   get event(): NodeWatchEvent {
@@ -137,15 +138,6 @@ export function sizeOf(events: readonly NodeWatchEvent[]): number {
   let bytes = 0
   for (const { entry } of events) bytes += entrySize(entry)
   return bytes
-}
-
-/**
- * Copies the value of a record from an applied entry. The value is a view of the whole entry, so even a small one could
- * keep a megabyte in memory.
- */
-export function ownRecord(record: KeyRecord): KeyRecord {
-  const { value } = record
-  return value === undefined ? record : { ...record, value: ownBytes(value) }
 }
 
 function toEvent(record: KeyRecord): NodeWatchEvent {

@@ -15,7 +15,7 @@ import type { WatchLimits } from '../node-options.ts'
 import type { PinPort } from '../reads/revision-pin.ts'
 import type { Clock } from '../ports.ts'
 import { shuttingDown } from '../errors.ts'
-import { byRevision, ownRecord, PREVIOUS_READS_MAX, SharedChange } from './watch-events.ts'
+import { byRevision, PREVIOUS_READS_MAX, SharedChange } from './watch-events.ts'
 import { CatchUpPacer } from './catch-up-pacer.ts'
 import { SharedHistory } from './shared-history.ts'
 import { RecentDeletions } from './compacted-history.ts'
@@ -111,7 +111,7 @@ export class WatchHub {
     this.#raiseFloor(meta)
     this.#deletions.note(changes)
     if (this.#watchers.size > 0) {
-      for (const events of byRevision(changes.map((change) => new SharedChange(ownRecord(change.record))))) {
+      for (const events of byRevision(changes.map((change) => new SharedChange(change.record)))) {
         this.#window.push(events)
         this.#revision = events.revision
         this.#index.offer(events)

@@ -12,21 +12,23 @@ import { heldBytes } from '../../support/memory.ts'
 import { MemoryProbes } from '../../support/probed-memory.ts'
 import { RealCluster, until } from '../../support/real-cluster.ts'
 
-const REPEATS = 12
+const REPEATS = 24
+/** A client spreads some calls over the three nodes, so one of them may keep only a third of the slabs. */
+const SLABS_MAX = REPEATS / 4
 /** V8 stores up to 64 bytes without a buffer. */
 const VALUE = 'v'.repeat(100)
 const LONG = { ttlMs: 3_600_000 }
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-probes-'))
 const probes = new MemoryProbes(directory)
-let cluster, leader, follower, etcd
+let cluster, leader, follower, other, etcd
 
 beforeAll(async () => {
   cluster = await RealCluster.create({ flags: ['--election-timeout-ms', '2000'] })
   for (const node of cluster.nodes) node.start([], probes.environment)
   await cluster.whole()
   leader = await cluster.leader()
-  follower = (await cluster.followers())[0]
+  ;[follower, other] = await cluster.followers()
   etcd = new EtcdClient(follower.url)
   await using client = new Client({ endpoints: cluster.urls })
   await until('the version is raised', async () => (await client.cluster()).clusterVersion === CLUSTER_VERSION_MAX)
@@ -159,16 +161,19 @@ const NODE_CASES = {
 }
 
 async function bufferBytes() {
-  const [ofLeader, ofFollower] = await Promise.all([leader, follower].map(({ pid }) => probes.measure(pid)))
+  const [ofLeader, ofFollower, ofOther] = await Promise.all(
+    [leader, follower, other].map(({ pid }) => probes.measure(pid)),
+  )
   heldBytes()
   return {
     leader: ofLeader.arrayBuffers,
     follower: ofFollower.arrayBuffers,
+    other: ofOther.arrayBuffers,
     client: process.memoryUsage().arrayBuffers,
   }
 }
 
-// With slabs of 8 KiB, as on Node.js 20, a dozen of them cannot be told from other buffers.
+// With slabs of 8 KiB, as on Node.js 20, so few of them cannot be told from other buffers.
 it.for(Object.entries({ ...CLIENT_CASES, ...NODE_CASES }))(
   '%s keeps no larger buffer alive',
   async ([name, run], context) => {
@@ -179,14 +184,14 @@ it.for(Object.entries({ ...CLIENT_CASES, ...NODE_CASES }))(
     const kept = [await run(client, `${prefix}first`)]
     const before = await bufferBytes()
     for (let nth = 0; nth < REPEATS; nth++) {
-      await Promise.all([leader, follower].map(({ pid }) => probes.useUpSlab(pid)))
+      await Promise.all(cluster.nodes.map(({ pid }) => probes.useUpSlab(pid)))
       for (let part = 0; part < 3; part++) Buffer.allocUnsafe(Buffer.poolSize / 2 - 1)
       kept.push(await run(client, `${prefix}${100 + nth}`))
     }
     await mirror.refresh()
     const after = await bufferBytes()
-    for (const where of ['leader', 'follower', ...(name in CLIENT_CASES ? ['client'] : [])])
-      expect.soft((after[where] - before[where]) / REPEATS, where).toBeLessThan(Buffer.poolSize / 2)
+    for (const where of ['leader', 'follower', 'other', ...(name in CLIENT_CASES ? ['client'] : [])])
+      expect.soft((after[where] - before[where]) / Buffer.poolSize, where).toBeLessThan(SLABS_MAX)
     expect(kept).toHaveLength(REPEATS + 1)
   },
 )
