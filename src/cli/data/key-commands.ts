@@ -269,7 +269,7 @@ export function registerWatch(program: Command, io: DataIo): void {
     .argument('[KEY]', 'only this key')
     .addOption(new Option('--revision <N>', 'start with the changes of this revision').argParser(wholeNumber))
     .option('--initial', 'start with the existing entries')
-    .option('--prev', 'also print the previous values')
+    .option('--prev', 'also print the previous values, up to 16 MiB of them in each revision')
   withKeyOptions(withRangeOptions(command), FIRST_RESPONSE_TIMEOUT)
     .addHelpText('after', WATCH_HELP)
     .action(async (key: string | undefined, options: WatchCommandOptions) => {

@@ -23,7 +23,10 @@ export interface WatchOptions extends RangeOptions, RecoveryOptions {
    * `revision`.
    */
   readonly initial?: boolean | undefined
-  /** Adds the replaced or deleted entry to each event, as `previous`. */
+  /**
+   * Adds the replaced or deleted entry to each event, as `previous`. It is missing if it has been compacted, and beyond
+   * the first 16 MiB of previous values in one revision.
+   */
   readonly prev?: boolean | undefined
   /**
    * How long to keep trying to make the first connection, in milliseconds. An attempt that is already in progress may
