@@ -1,12 +1,13 @@
 // Ensures that only one process uses a data directory. Node.js has no flock, but LevelDB locks its databases, so an
 // empty database in the directory is kept open. The operating system releases the lock when the process exits or
 // crashes.
-import { statSync } from 'node:fs'
+import { existsSync, statSync, type BigIntStats } from 'node:fs'
 import { open, symlink } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Level } from 'level'
 
 import { LEVELDB_LOCKS_BY_OPENING } from '../platform/files.ts'
+import { holdsLockOn } from '../platform/own-locks.ts'
 import { DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { explainLockFailure } from './leveldb-lock-error.ts'
@@ -26,7 +27,7 @@ const HARMLESS_FILES = new Set([
   '.gitignore',
 ])
 
-/** Lock files held by this process. POSIX locks do not exclude the process that already holds them. */
+/** The lock files that this thread holds, for systems that do not report them. */
 const ownLocks = new Set<string>()
 
 /**
@@ -72,14 +73,15 @@ export async function lockDirectory(
 }
 
 /**
- * Returns the lock or the reason for the failure. Throws if another process holds the lock, or if the file system has
- * no locks. Those errors name `dataDir`.
+ * Returns the lock or the reason for the failure. Throws if the lock is held, or if the file system has no locks. Those
+ * errors name `dataDir`.
  */
 async function tryLock(path: string, dataDir = path): Promise<DirectoryLock | Error> {
+  rejectOwnLock(dataDir)
   const database = new Level(path, { keyEncoding: 'view', valueEncoding: 'view' })
   try {
     await database.open()
-    const file = fileId(`${path}/LOCK`)
+    const file = fileId(statSync(`${path}/LOCK`, { bigint: true }))
     ownLocks.add(file)
     return {
       async release() {
@@ -95,16 +97,22 @@ async function tryLock(path: string, dataDir = path): Promise<DirectoryLock | Er
   }
 }
 
-const lockedError = (path: string, error?: unknown): DataDirectoryError =>
+const lockedError = (path: string, error: unknown): DataDirectoryError =>
   new DataDirectoryError(
     'LOCKED',
     `${path} is in use by another process. Stop that process, or use a separate data directory for each node`,
     error,
   )
 
-function fileId(path: string): string {
-  const { dev, ino } = statSync(path, { bigint: true })
-  return `${dev}:${ino}`
+const fileId = ({ dev, ino }: BigIntStats): string => `${dev}:${ino}`
+
+/** A POSIX lock does not exclude the process that holds it, and closing any descriptor of the file would release it. */
+function rejectOwnLock(dataDir: string): void {
+  if (LEVELDB_LOCKS_BY_OPENING || !existsSync(`${dataDir}/LOCK`)) return
+  const file = statSync(`${dataDir}/LOCK`, { bigint: true })
+  if (!ownLocks.has(fileId(file)) && !holdsLockOn(file)) return
+  const remedy = 'Close the node that runs there, or use a separate data directory for each node'
+  throw new DataDirectoryError('LOCKED', `${dataDir} is in use by this process, perhaps in another thread. ${remedy}`)
 }
 
 /**
@@ -115,8 +123,6 @@ function fileId(path: string): string {
 export async function lockReadOnly(path: string, scratch: string): Promise<DirectoryLock | undefined> {
   const file = resolve(path, 'LOCK')
   if (statSync(file, { throwIfNoEntry: false }) === undefined) return undefined
-  // Closing any descriptor of the file would release the lock that this process already holds.
-  if (ownLocks.has(fileId(file))) throw lockedError(path)
   if (LEVELDB_LOCKS_BY_OPENING) return await holdOpen(file, path)
   await symlink(file, `${scratch}/LOCK`)
   const lock = await tryLock(scratch, path)

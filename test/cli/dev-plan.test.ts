@@ -163,7 +163,7 @@ describe('the data directory', () => {
     await prepareDirectory(options(2))
     await checkUnused(dataDir, 0)
     const lock = await lockDirectory(nodeFileSystem, join(dataDir, 'n2'), () => Promise.resolve(false))
-    await expect(checkUnused(dataDir, 0)).rejects.toThrow(/^--data-dir .* cannot be used: .*n2 is in use by another/)
+    await expect(checkUnused(dataDir, 0)).rejects.toThrow(/^--data-dir .* cannot be used: .*n2 is in use by /)
     const patient = checkUnused(dataDir)
     await lock.release()
     await patient

@@ -110,7 +110,7 @@ describe('a read-only command changes nothing', () => {
     const lock = `new (require('level').Level)(${JSON.stringify(used)}).open().then(() => console.log('free'), (e) => console.log(e.cause.code))`
     const isLocked = () => execFileSync(process.execPath, ['-e', lock], { encoding: 'utf8' }).trim() === 'LEVEL_LOCKED'
     try {
-      expect((await run(['recover', used])).stderr).toContain('is in use by another process')
+      expect((await run(['recover', used])).stderr).toContain('is in use by this process')
       expect(isLocked()).toBe(true)
     } finally {
       await node.close()

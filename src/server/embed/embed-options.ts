@@ -22,9 +22,7 @@ export interface EmbedOptions {
   readonly listen?: string | false
   /** Receives the log records of all levels. By default, warnings and errors go to stderr. */
   readonly logger?: Logger
-  /**
-   * Shares the node that this process already runs on `dataDir`, if any. Use it with frameworks that reload modules.
-   */
+  /** Shares the node that this thread has started on `dataDir`, if any. Use it with frameworks that reload modules. */
   readonly reuse?: boolean
   /** `worker` runs the node in a worker thread, so that a blocked event loop does not delay it. Default: main. */
   readonly thread?: 'main' | 'worker'
