@@ -6,8 +6,9 @@ import { open, symlink } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { Level } from 'level'
 
+import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { LEVELDB_LOCKS_BY_OPENING } from '../platform/files.ts'
-import { holdsLockOn } from '../platform/own-locks.ts'
+import { lockedDescriptorOf } from '../platform/own-locks.ts'
 import { DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { explainLockFailure } from './leveldb-lock-error.ts'
@@ -29,6 +30,8 @@ const HARMLESS_FILES = new Set([
 
 /** The lock files that this thread holds, for systems that do not report them. */
 const ownLocks = new Set<string>()
+/** An attempt must see the lock that an overlapping one takes. */
+const attempts = new ConcurrencyLimiter(1)
 
 /**
  * Searches a directory without an `identity` file, and returns the name of the first file that Quorate did not create.
@@ -76,7 +79,10 @@ export async function lockDirectory(
  * Returns the lock or the reason for the failure. Throws if the lock is held, or if the file system has no locks. Those
  * errors name `dataDir`.
  */
-async function tryLock(path: string, dataDir = path): Promise<DirectoryLock | Error> {
+const tryLock = (path: string, dataDir = path): Promise<DirectoryLock | Error> =>
+  attempts.run(() => openLockDatabase(path, dataDir))
+
+async function openLockDatabase(path: string, dataDir: string): Promise<DirectoryLock | Error> {
   rejectOwnLock(dataDir)
   const database = new Level(path, { keyEncoding: 'view', valueEncoding: 'view' })
   try {
@@ -110,7 +116,7 @@ const fileId = ({ dev, ino }: BigIntStats): string => `${dev}:${ino}`
 function rejectOwnLock(dataDir: string): void {
   if (LEVELDB_LOCKS_BY_OPENING || !existsSync(`${dataDir}/LOCK`)) return
   const file = statSync(`${dataDir}/LOCK`, { bigint: true })
-  if (!ownLocks.has(fileId(file)) && !holdsLockOn(file)) return
+  if (!ownLocks.has(fileId(file)) && lockedDescriptorOf(file) === undefined) return
   const remedy = 'Close the node that runs there, or use a separate data directory for each node'
   throw new DataDirectoryError('LOCKED', `${dataDir} is in use by this process, perhaps in another thread. ${remedy}`)
 }

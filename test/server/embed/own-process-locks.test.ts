@@ -1,14 +1,15 @@
-// A second start in the same process must leave the running node its lock. A POSIX lock belongs to the whole process,
+// A node keeps its lock whatever else its process does with the directory. A POSIX lock belongs to the whole process,
 // which loses it by closing any descriptor of the file.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { Worker } from 'node:worker_threads'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { startNode } from '../../../src/index.ts'
+import { lockedDescriptorOf } from '../../../src/platform/own-locks.ts'
 import { openDataDirectory } from '../../../src/storage/data-directory.ts'
 import { identity, silent as logger } from '../../storage/support.ts'
 import { skipUnlessLinux } from '../../support/systems.ts'
@@ -55,6 +56,32 @@ test.for(Object.keys(SECOND_STARTS).flatMap((thread) => ['data', 'link'].map((na
     expect((await node.client().put('a', '1')).revision).toBeGreaterThan(0)
   },
 )
+
+test('of several overlapping starts, one succeeds and keeps the lock', async () => {
+  mkdirSync(dataDir)
+  const starts = ['data', 'link', 'data'].map((name) => openDataDirectory({ path: join(root, name), identity, logger }))
+  const outcomes = await Promise.allSettled(starts)
+  for (const { value } of outcomes) onTestFinished(() => value?.close())
+  const errors = outcomes.flatMap(({ reason }) => reason?.message ?? [])
+  expect(errors).toEqual([expect.stringContaining('by this process'), expect.stringContaining('by this process')])
+  expect(await otherProcess()()).toContain(`LOCKED ${dataDir} is in use by another process`)
+})
+
+test('a node takes its lock again each time that its process has copied the directory', async () => {
+  const warnings = []
+  const warn = (_, message) => void (message.includes('was unlocked') && warnings.push(message))
+  await using node = await startNode({ dataDir, logger: { ...logger, warn } })
+  const lock = join(dataDir, 'LOCK')
+  const isLocked = () => lockedDescriptorOf(statSync(lock, { bigint: true })) !== undefined
+  for (const copies of [1, 2]) {
+    cpSync(lock, join(root, `copy-${copies}`))
+    expect(isLocked()).toBe(false)
+    await expect.poll(isLocked).toBe(true)
+    expect(await otherProcess()()).toContain(`LOCKED ${dataDir} is in use by another process`)
+    expect(warnings).toHaveLength(copies)
+  }
+  expect((await node.client().put('a', '1')).revision).toBeGreaterThan(0)
+})
 
 test('a child that has inherited the lock file starts after its parent has closed the node', async () => {
   const node = await startNode({ dataDir, logger })
