@@ -158,12 +158,12 @@ describe('the data directory', () => {
     expect(readdirSync(join(root, 'data', 'n1'))).not.toContain('identity')
   })
 
-  it('is rejected while another process uses it, unless that process exits in time', async () => {
+  it('is rejected while it is locked, unless the lock is released in time', async () => {
     const { dataDir } = options(2)
     await prepareDirectory(options(2))
     await checkUnused(dataDir, 0)
     const lock = await lockDirectory(nodeFileSystem, join(dataDir, 'n2'), () => Promise.resolve(false))
-    await expect(checkUnused(dataDir, 0)).rejects.toThrow(/^--data-dir .* cannot be used: .*n2 is in use by /)
+    await expect(checkUnused(dataDir, 0)).rejects.toThrow(/^--data-dir .* cannot be used: .*n2 is in use by this/)
     const patient = checkUnused(dataDir)
     await lock.release()
     await patient

@@ -1,5 +1,5 @@
-// A node keeps its lock whatever else its process does with the directory. A POSIX lock belongs to the whole process,
-// which loses it by closing any descriptor of the file.
+// A node keeps its lock after a second start in its process, and takes it again after a copy. A POSIX lock belongs to
+// the whole process, which loses it by closing any descriptor of the file.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs'
@@ -67,7 +67,7 @@ test('of several overlapping starts, one succeeds and keeps the lock', async () 
   expect(await otherProcess()()).toContain(`LOCKED ${dataDir} is in use by another process`)
 })
 
-test('a node takes its lock again each time that its process has copied the directory', async () => {
+test('a node takes its lock again each time that its process has copied the lock file', async () => {
   const warnings = []
   const warn = (_, message) => void (message.includes('was unlocked') && warnings.push(message))
   await using node = await startNode({ dataDir, logger: { ...logger, warn } })
