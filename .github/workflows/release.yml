@@ -1,4 +1,4 @@
-# Publishes both packages and the image for a tag such as v0.11.0. CONTRIBUTING.md lists the variables and secrets.
+# Publishes both packages and the image for a tag such as v0.12.0. CONTRIBUTING.md lists the variables and secrets.
 name: Release
 on:
   push:
