@@ -105,6 +105,8 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   let lock: DirectoryLock | undefined
   try {
     lock = await lockDirectory(fileSystem, path, () => ballast.releaseIfFull())
+    if (lock.flockUnavailable !== undefined)
+      logger.info({ reason: lock.flockUnavailable }, `flock is unavailable, so this process must not read ${path}/LOCK`)
     await ballast.releaseIfFull()
     await finishRetirement(fileSystem, path)
     const paths = { fileSystem, path, groupPath: `${path}/groups/0` }
@@ -128,8 +130,7 @@ async function openLocked(
   held: { lock: DirectoryLock; ballast: BallastFile; mustExist: boolean },
 ): Promise<DataDirectory> {
   const { fileSystem, path, groupPath } = paths
-  const { ballast, mustExist } = held
-  let { lock } = held
+  const { lock, ballast, mustExist } = held
   const identityPath = `${path}/identity`
   const stored = await readIdentity(fileSystem, identityPath, { ...self, formatVersion: DATA_FORMAT_VERSION })
   if (stored === undefined && mustExist) throw new DataDirectoryError('INCOMPLETE', `${identityPath} is missing`)
@@ -160,11 +161,7 @@ async function openLocked(
     updateMembers: (members) => change({ members }),
     markRemoved: (reason) =>
       change({ removedAtMs: Date.now(), ...(reason === undefined ? {} : { removedBecause: reason }) }),
-    lockAgain: () =>
-      updates.run(async () => {
-        await lock.release()
-        lock = await lockDirectory(fileSystem, path, () => ballast.releaseIfFull())
-      }),
+    lockAgain: () => updates.run(() => lock.lockAgain()),
     async close() {
       await updates.run(() => Promise.resolve()) // Waits for queued updates.
       await ballast.close()

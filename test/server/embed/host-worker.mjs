@@ -53,7 +53,6 @@ function snapshot() {
   const state = new Map([
     ['V8 flags', v8.cachedDataVersionTag()],
     ['defaultMaxListeners', require('events').defaultMaxListeners],
-    ['allocator', Object.keys(require.cache).some((path) => path.includes('/koffi/'))],
     ['dispatcher of undici', require.resolve('undici/lib/global.js') in require.cache],
     ...process.eventNames().map((event) => [`listeners of ${String(event)}`, process.listenerCount(event)]),
   ])
@@ -66,6 +65,18 @@ function snapshot() {
 }
 
 const before = snapshot()
+
+// Apart from flock, the native functions that Quorate can call affect the whole process, such as its allocator.
+const koffi = require('koffi')
+require.cache[require.resolve('koffi')].exports = {
+  errno: koffi.errno,
+  load: (library) => ({
+    func(signature) {
+      if (!signature.includes('flock')) changes.add(signature)
+      return koffi.load(library).func(signature)
+    },
+  }),
+}
 
 async function compare() {
   // The logger has an exit listener until it has written the lines of this turn.

@@ -1,15 +1,17 @@
-// A node keeps its lock after a second start in its process, and takes it again after a copy. A POSIX lock belongs to
-// the whole process, which loses it by closing any descriptor of the file.
+// A node keeps its lock whatever its own process does. A POSIX lock alone would end when the process closes any
+// descriptor of the file.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { startNode } from '../../../src/index.ts'
-import { lockedDescriptorOf } from '../../../src/platform/own-locks.ts'
+import { withDirectoryLock } from '../../../src/restore/from-directory.ts'
+import { flockDirectory } from '../../../src/platform/flock.ts'
 import { openDataDirectory } from '../../../src/storage/data-directory.ts'
 import { identity, silent as logger } from '../../storage/support.ts'
 import { skipUnlessLinux } from '../../support/systems.ts'
@@ -31,10 +33,18 @@ const attempt = (path) => `import(${JSON.stringify(LIBRARY)})
   .then((node) => node.close().then(() => 'started'), (error) => error.code + ' ' + error.message)`
 
 /** Spawns a process now. It attempts a start when the returned function is called. */
-function otherProcess() {
-  const source = `process.stdin.resume().on('end', () => ${attempt(dataDir)}.then(console.log))`
+function otherProcess(prelude = '') {
+  const source = `${prelude};process.stdin.resume().on('end', () => ${attempt(dataDir)}.then(console.log))`
   const child = spawn(process.execPath, ['--eval', source], { stdio: ['pipe', 'pipe', 'inherit'] })
   return async () => (child.stdin.end(), (await text(child.stdout)).trim())
+}
+
+const replaceKoffi = (source) => `const Module = require('node:module'), load = Module._load
+  Module._load = (name, ...rest) => name === 'koffi' ? (() => { ${source} })() : load(name, ...rest)`
+/** Like earlier releases, such a process sees only the lock file. */
+const WITHOUT_FLOCK = {
+  'koffi is missing': replaceKoffi("throw new Error('Cannot find module')"),
+  'the file system has no flock': replaceKoffi('return { load: () => ({ func: () => () => -1 }), errno: () => 37 }'),
 }
 
 const SECOND_STARTS = {
@@ -51,8 +61,12 @@ test.for(Object.keys(SECOND_STARTS).flatMap((thread) => ['data', 'link'].map((na
   'a start in %s on the path %s is rejected, and the directory stays locked',
   async ([thread, name]) => {
     await using node = await startNode({ dataDir, logger })
-    expect.soft(await SECOND_STARTS[thread](join(root, name))).toMatch(/^LOCKED .* is in use by this process/)
-    expect(await otherProcess()()).toContain(`LOCKED ${dataDir} is in use by another process`)
+    expect
+      .soft(await SECOND_STARTS[thread](join(root, name)))
+      .toMatch(/^LOCKED .* is in use by (this process|another process or thread)/)
+    expect(await otherProcess(WITHOUT_FLOCK['koffi is missing'])()).toContain(
+      `LOCKED ${dataDir} is in use by another process`,
+    )
     expect((await node.client().put('a', '1')).revision).toBeGreaterThan(0)
   },
 )
@@ -67,20 +81,45 @@ test('of several overlapping starts, one succeeds and keeps the lock', async () 
   expect(await otherProcess()()).toContain(`LOCKED ${dataDir} is in use by another process`)
 })
 
-test('a node takes its lock again each time that its process has copied the lock file', async () => {
-  const warnings = []
-  const warn = (_, message) => void (message.includes('was unlocked') && warnings.push(message))
-  await using node = await startNode({ dataDir, logger: { ...logger, warn } })
-  const lock = join(dataDir, 'LOCK')
-  const isLocked = () => lockedDescriptorOf(statSync(lock, { bigint: true })) !== undefined
-  for (const copies of [1, 2]) {
-    cpSync(lock, join(root, `copy-${copies}`))
-    expect(isLocked()).toBe(false)
-    await expect.poll(isLocked).toBe(true)
-    expect(await otherProcess()()).toContain(`LOCKED ${dataDir} is in use by another process`)
-    expect(warnings).toHaveLength(copies)
-  }
-  expect((await node.client().put('a', '1')).revision).toBeGreaterThan(0)
+test.for([
+  ['copied', (lock) => cpSync(lock, join(root, 'copy'))],
+  ['deleted', rmSync],
+])('the directory stays locked after its process has %s the lock file, and while it locks again', async ([, lose]) => {
+  const directory = await openDataDirectory({ path: dataDir, identity, logger })
+  onTestFinished(() => directory.close())
+  lose(join(dataDir, 'LOCK'))
+  expect(await otherProcess()()).toMatch(/^LOCKED /)
+  await expect(withDirectoryLock(dataDir, async () => {})).rejects.toMatchObject({ code: 'LOCKED' })
+  const locking = directory.lockAgain().then(() => true)
+  do expect(flockDirectory(dataDir, 'shared')).toBe('this-thread')
+  while (!(await Promise.race([locking, nextTurn(false)])))
+  expect(await otherProcess(WITHOUT_FLOCK['koffi is missing'])()).toMatch(/^LOCKED /)
+})
+
+test.for(Object.keys(WITHOUT_FLOCK))('a node starts if %s', async (cause) => {
+  mkdirSync(dataDir)
+  const flock = flockDirectory(dataDir, 'exclusive')
+  onTestFinished(() => flock.release())
+  expect(await otherProcess(WITHOUT_FLOCK[cause])()).toBe('started')
+})
+
+test('releasing a lock again does not affect its next holder', () => {
+  const first = flockDirectory(root, 'exclusive')
+  first.release()
+  const second = flockDirectory(root, 'exclusive')
+  first.release()
+  expect([second.unavailable, flockDirectory(root, 'exclusive')]).toEqual([undefined, 'this-thread'])
+  second.release()
+})
+
+test('a child does not inherit the flock, which would outlive a crash of its parent', async () => {
+  await using _node = await startNode({ dataDir, logger })
+  const child = spawn(process.execPath, ['--eval', 'process.stdin.pipe(process.stdout)'])
+  onTestFinished(() => void child.kill())
+  child.stdin.write('started')
+  await once(child.stdout, 'data')
+  const descriptors = `/proc/${child.pid}/fd`
+  expect(readdirSync(descriptors).map((fd) => readlinkSync(join(descriptors, fd)))).not.toContain(dataDir)
 })
 
 test('a child that has inherited the lock file starts after its parent has closed the node', async () => {
