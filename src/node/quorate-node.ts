@@ -283,8 +283,8 @@ export class QuorateNode implements facade.NodeOperations {
     const faults: MemberFault[] = []
     const { purgeError } = this.#cluster
     if (purgeError !== undefined) faults.push({ kind: 'failing-purge', reason: purgeError })
-    const { damage } = this.#ports.states.current
-    if (damage !== undefined) faults.push({ kind: 'damaged-state', reason: damage.reason })
+    const damage = this.#cluster.integrity.fileRepair.fault
+    if (damage !== undefined) faults.push({ kind: 'damaged-state', reason: damage })
     return faults
   }
 

@@ -1,7 +1,6 @@
 // Detecting and repairing members that compute or store a corrupt state.
 import { afterEach, describe, expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
-import { StateCorruptionError } from '../../src/storage/state-db/format/errors.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster: MemoryCluster
@@ -36,52 +35,6 @@ async function startedAgain(name) {
 }
 
 const isReady = (name) => cluster.node(name).readiness().ok
-
-const damage = (name) =>
-  Object.defineProperty(cluster.states.get(name)!.current, 'damage', {
-    value: new StateCorruptionError(name, 'a bit flipped'),
-  })
-
-describe('a state that works, but whose files are damaged', () => {
-  it.each(['leader', 'follower'])('is replaced on a %s', async (role) => {
-    cluster = await MemoryCluster.started(3)
-    await cluster.mustPut('n1', 'a', '1')
-    const name = role === 'leader' ? cluster.leader! : cluster.followers[0]!
-    damage(name)
-    await startedAgain(name)
-    expect(cluster.states.get(name)!.isWaiting).toBe(true)
-    await cluster.until(() => isReady(name))
-    expect(await cluster.mustGet(name, 'a')).toBe('1')
-  })
-
-  it.each([1, 2, 3, 5])('is kept if all %i have one, even if only some have noticed', async (size) => {
-    cluster = await MemoryCluster.started(size)
-    await cluster.mustPut('n1', 'a', '1')
-    const { leader } = cluster
-    for (const { current } of cluster.states.values()) current.checkFiles = async () => false
-    for (const name of [leader, ...cluster.followers.slice(1)]) damage(name)
-    await cluster.advance(25_000)
-    expect([cluster.leader, cluster.failures.size]).toEqual([leader, 0])
-    expect(cluster.node(leader).faults()).toMatchObject([{ kind: 'damaged-state' }])
-  })
-
-  it.each(['leader', 'follower'])(
-    'is kept by a %s while the majority needs it, and an intact member leads',
-    async (role) => {
-      cluster = await MemoryCluster.started(3)
-      await cluster.mustPut('n1', 'a', '1')
-      const [down, follower] = cluster.followers
-      const [name, intact] = role === 'leader' ? [cluster.leader, follower] : [follower, cluster.leader]
-      cluster.crash(down)
-      damage(name)
-      await cluster.advance(25_000)
-      expect([cluster.leader, cluster.failures.size]).toEqual([intact, 0])
-      await cluster.start(down)
-      await cluster.advance(21_000)
-      expect(cluster.failures.has(name)).toBe(true)
-    },
-  )
-})
 
 describe('the consistency check', () => {
   it('finds no mismatch in equal states', async () => {

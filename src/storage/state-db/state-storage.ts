@@ -42,6 +42,7 @@ class StateDirectory implements StateStorage {
   #current: OpenState
   #pointer: StatePointer
   readonly #changes = new ConcurrencyLimiter(1)
+  readonly #rewrites = new ConcurrencyLimiter(1)
   #isDistrusted = false
   /** The previous state, kept until the log's snapshot marker is durable. */
   #previous: OpenState | undefined
@@ -177,7 +178,11 @@ class StateDirectory implements StateStorage {
     return this.#pointer.erasedIndex ?? 0
   }
 
-  async rewrite(): Promise<void> {
+  rewrite(): Promise<void> {
+    return this.#rewrites.run(() => this.#rewrite())
+  }
+
+  async #rewrite(): Promise<void> {
     const { store } = this.#options
     const state = this.#current
     const [from, to] = [state.number, this.#numbers.next()]
@@ -199,7 +204,7 @@ class StateDirectory implements StateStorage {
       this.#outdatedNumber = this.#numbers.last
     }
     try {
-      await state.db.rewrite(() => store.open(to, 'new'), commit)
+      await state.db.rewrite(to, () => store.open(to, 'new'), commit)
     } finally {
       // If the outcome of the commit is unknown, both states stay, and the next start removes the unused one.
       if (state.number === to) await store.remove(from)

@@ -58,7 +58,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['state-ports.ts'],
     ['limits.ts', 'ports.ts', 'facade.ts', 'errors.ts', 'configuration-codec.ts'],
     ['driver'],
-    ['node-options.ts'],
+    ['node-options.ts', 'rewrite-room.ts'],
     ['writes', 'status.ts'],
     ['reads', 'time', 'members', 'auth'],
     ['integrity', 'purge', 'health'],

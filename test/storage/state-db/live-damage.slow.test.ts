@@ -1,21 +1,26 @@
-// After a failed copy, a state counts as damaged only if its own files are. It keeps working in either case.
+// No copy of damaged files is used. The state keeps working, and a verified rewrite repairs it.
 import { promises as fs } from 'node:fs'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
 import { BLOCK_BYTES, currentManifest, logRecords } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
-import { findLiveDamage } from '../../../src/storage/state-db/disk/live-damage.ts'
-import { GROWING, overwrite, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'
+import { Database } from '../../../src/storage/state-db/disk/database.ts'
+import { Prng } from '../../../src/lib/prng.ts'
+import { seedsOr } from '../../support/seed.ts'
+import { GROWING, overwrite, RECLAIMING, verifyOverwrites, WRITES_PER_MIB } from './overwrites.ts'
 import { levelFixture, memoryFixture, transfer, Writer } from './support.ts'
 
 afterEach(() => void vi.restoreAllMocks())
 
-async function open(writes = 2 * WRITES_PER_MIB) {
+async function open(writes = 2 * WRITES_PER_MIB, options = GROWING) {
   const fixture = await levelFixture()
-  const states = await fixture.open(GROWING)
+  const states = await fixture.open(options)
+  const failures = []
+  states.current.onFailure((error) => failures.push(error))
   onTestFinished(() => states.current.close().then(() => fixture.dispose()))
   if (writes > 0) await overwrite(states.current, writes)
   await states.current.drain()
-  return { states, state: states.current, where: `${fixture.directory}/state/1` }
+  const numbers = () => fs.readdir(`${fixture.directory}/state`)
+  return { fixture, states, state: states.current, where: `${fixture.directory}/state/1`, failures, numbers }
 }
 
 const manifestIn = async (where) => `${where}/${await currentManifest(where)}`
@@ -38,82 +43,147 @@ async function readSnapshot(state) {
   }
 }
 
-it.each([
-  ['the manifest', manifestIn],
-  ['the manifest of the records', (where) => manifestIn(`${where}/records/0-0`)],
-  ['CURRENT', (where) => `${where}/CURRENT`],
-])('a copy reveals damage in %s, which a rewrite removes', async (_, pathIn) => {
-  const { states, state, where } = await open()
-  await flip(await pathIn(where), 12)
-  await expect(state.scrub()).rejects.toThrow(`the state cannot be copied: the state in ${where}`)
-  expect(state.damage).toMatchObject({ code: 'STATE_CORRUPTION' })
-  await overwrite(state, 10)
-  await verifyOverwrites(state)
-  await states.rewrite()
-  expect(state.damage).toBeUndefined()
-  await state.scrub()
-})
+async function openDamaged(...options) {
+  const opened = await open(...options)
+  await flip(await manifestIn(opened.where), 1)
+  await expect(opened.state.scrub()).rejects.toThrow('its files are damaged')
+  return opened
+}
 
-it.each([
-  ['a full disk', () => Promise.reject(Object.assign(new Error('no space'), { code: 'ENOSPC' }))],
-  ['a copy with a damaged manifest', async (copy) => flip(await manifestIn(copy), 12)],
-  [
-    'a copy that opens without its data',
-    async (copy) => {
-      for (const name of await fs.readdir(copy)) {
-        if (!/\.(?:log|ldb)$/.test(name)) continue
-        // A table is a link to the original.
-        await fs.rm(`${copy}/${name}`)
-        await fs.writeFile(`${copy}/${name}`, '')
-      }
-    },
-  ],
-])('%s fails only that copy', async (_, spoil) => {
-  const { state } = await open()
-  vi.spyOn(LevelDbStore.prototype, 'copy').mockImplementationOnce(async function (from, to) {
-    await this.copy(from, to)
-    await spoil(this.describe(to))
+/** Replaces the next call of a method of the store. `call` gets the store and the arguments. */
+const onNext = (method, call) =>
+  vi.spyOn(LevelDbStore.prototype, method).mockImplementationOnce(function (...numbers) {
+    return call(this, ...numbers)
   })
-  // If this process still maps tables, LevelDB reports an empty one as an invalid argument.
-  await expect(state.scrub()).rejects.toThrow(/no space|cannot be copied|ldb: Invalid argument/)
-  expect(state.damage).toBeUndefined()
-  await state.scrub()
-  await overwrite(state, 10)
+
+const PARTITIONED = { partitions: { bytesMax: 1e9, revisionsMax: 41, historyMin: 1 } }
+
+/** Fills several partitions, and compacts most of them. One of those has a current value. */
+async function fillPartitions(state) {
+  const writer = new Writer(state)
+  for (let nth = 0; nth < 203; nth++) {
+    await writer.entry([[nth === 60 ? 'cold' : 'hot', Buffer.from(`value ${nth}`)]])
+    if (nth % 5 === 0) await state.drain()
+  }
+  writer.compact(state.meta.revision - 17)
+}
+
+const FILES = { manifest: manifestIn, log: logIn, CURRENT: (where) => `${where}/CURRENT` }
+const DAMAGES = {
+  emptied: () => Buffer.alloc(0),
+  truncated: (bytes, at) => bytes.subarray(0, at),
+  zeroed: (bytes, at) => bytes.fill(0, at),
+  flipped: (bytes, at) => bytes.fill(bytes[at] ^ (1 << (at % 8)), at, at + 1),
+}
+const CASES = Object.keys(FILES).flatMap((file) =>
+  Object.keys(DAMAGES).flatMap((damage) =>
+    ['', '/records/0-0'].flatMap((database) => seedsOr(1).map((seed) => [damage, file, database, seed])),
+  ),
+)
+
+it.each(CASES)('a rewrite repairs the %s %s of state/1%s (seed %i)', async (damage, file, database, seed) => {
+  const prng = new Prng([damage, file, database, seed].join())
+  const { fixture, states, state, where, failures } = await open(prng.between(50, 63))
+  // Without a further record, the log would only have deletions, whose loss is harmless.
+  await overwrite(state, 1)
+  await expect
+    .poll(async () => (await fs.readdir(where + database)).filter((name) => name.endsWith('.log')))
+    .toHaveLength(1)
+  const path = await FILES[file](where + database)
+  const bytes = await fs.readFile(path)
+  await fs.writeFile(path, DAMAGES[damage](bytes, prng.below(bytes.length >> 1)))
+  await expect(state.openSnapshot()).rejects.toThrow('its files are damaged')
+  expect(state.damage).toContain('its files are damaged')
+  await Promise.all([states.rewrite(), overwrite(state, prng.between(1, 40))])
+  expect([state.damage, await readSnapshot(state), failures]).toEqual([undefined, 'read', []])
+  await state.close()
+  const { current } = await fixture.open(GROWING)
+  expect(current.persisted).toEqual(state.persisted)
+  await verifyOverwrites(current)
+  await current.close()
 })
 
-it('every damaged byte of a manifest is found, unless it looks like an incomplete end, which is never damage', async () => {
-  const { where } = await open()
-  const path = await manifestIn(where)
+it('a log that ends after any earlier batch is never used, also if the later ones only removed history', async () => {
+  const { state, where } = await open()
+  await state.drain()
+  const path = await logIn(where)
   const bytes = await fs.readFile(path)
-  const ends = Array.from(logRecords(bytes, 0), ([, end]) => end)
-  const lastRecord = ends.at(-2)
-  for (let at = 0; at < bytes.length; at++) {
-    await fs.writeFile(path, bytes.subarray(0, at))
-    // A manifest is used only once its first record is complete.
-    expect((await findLiveDamage(where)) === undefined, `cut at ${at}`).toBe(at >= ends[0])
-    await fs.writeFile(path, bytes)
-    await flip(path, at, 1 << (at % 8))
-    const isLastLength = at === lastRecord + 4 || at === lastRecord + 5
-    if (!isLastLength) expect(await findLiveDamage(where), `byte ${at}`).toBeDefined()
+  const ends = Array.from(logRecords(bytes, 0), ([, end]) => end).slice(0, -1)
+  expect(ends.length).toBeGreaterThan(2)
+  for (const end of ends.toReversed()) {
+    await fs.truncate(path, end)
+    await expect(state.openSnapshot()).rejects.toThrow('its files are damaged')
   }
-  await fs.writeFile(path, Buffer.concat([bytes, Buffer.alloc(100)]))
-  expect(await findLiveDamage(where)).toBeUndefined()
+})
+
+it('a copy without the live records of a dropped partition is never used', async () => {
+  const { states, state, where } = await open(0, PARTITIONED)
+  await fillPartitions(state)
+  await expect.poll(async () => (await fs.readdir(`${where}/records`)).join(' ')).not.toMatch(/\b[12]-/)
+  await state.drain()
+  expect(await readSnapshot(state)).toBe('read')
+  await fs.truncate(await logIn(`${where}/records/0-0`))
+  await expect(state.openSnapshot()).rejects.toThrow('the latest writes are missing')
+  await states.rewrite()
+  expect(await readSnapshot(state)).toBe('read')
+})
+
+it.each(['ENOSPC', 'EMFILE', 'EACCES', 'UNREADABLE'])('a copy that fails with %s shows no damage', async (code) => {
+  const { state, numbers } = await open(0)
+  onNext('copy', () => Promise.reject(Object.assign(new Error('failed'), { code })))
+  await expect(state.openSnapshot()).rejects.toMatchObject({ code })
+  expect([state.damage, await numbers()]).toEqual([undefined, ['1']])
+})
+
+it('a copy of the files that a rewrite has just replaced is made again', async () => {
+  const { states, state } = await openDamaged()
+  onNext('checkCopy', () => states.rewrite())
+  expect([await readSnapshot(state), state.damage]).toEqual(['read', undefined])
+})
+
+it('the rewrites of a purge and of a repair take turns', async () => {
+  const { states, state, numbers } = await openDamaged()
+  await Promise.all([states.rewrite(), states.rewrite()])
+  expect([await readSnapshot(state), (await numbers()).length]).toEqual(['read', 1])
+})
+
+it('writes, new partitions and the removal of history continue while the new files are verified', async () => {
+  const { states, state, failures } = await openDamaged(0, PARTITIONED)
+  const write = () => fillPartitions(state)
+  await write()
+  const spies = ['prepareCopy', 'checkCopy'].map((method) =>
+    onNext(method, (store, ...numbers) => store[method](...numbers).then(write)),
+  )
+  await states.rewrite()
+  for (const spy of spies) expect(spy).toHaveBeenCalled()
+  expect([await readSnapshot(state), failures]).toEqual(['read', []])
+})
+
+it('new files that are damaged too are discarded, and the state keeps working', async () => {
+  const { states, state, failures, numbers } = await openDamaged()
+  onNext('prepareCopy', async (store, from) => flip(await manifestIn(store.describe(from)), 1))
+  await expect(states.rewrite()).rejects.toThrow('its files are damaged')
+  expect([await numbers(), failures, state.damage]).toEqual([['1'], [], expect.any(String)])
+  await verifyOverwrites(state)
 })
 
 it.each([
-  ['a whole manifest', manifestIn, undefined],
-  ['the start of a log', logIn, 16],
-])('zeros in place of %s are damage', async (_, pathIn, end) => {
-  const { where } = await open()
-  const path = await pathIn(where)
-  await fs.writeFile(path, (await fs.readFile(path)).fill(0, 0, end), { flag: 'r+' })
-  expect(await findLiveDamage(where)).toBeDefined()
-})
-
-it('a damaged log is found', async () => {
-  const { where } = await open()
-  await flip(await logIn(where), 12)
-  expect((await findLiveDamage(where)).detail).toMatch(/log is corrupt after byte 0/)
+  ['fails the state', undefined, [expect.objectContaining({ code: 'STATE_CORRUPTION' })]],
+  ['is harmless after a failed write to them', new Error('no space'), []],
+])('a key that the new files lack keeps the old ones, and %s', async (_, writeFailure, expected) => {
+  const { states, failures, numbers } = await openDamaged()
+  let target
+  onNext('open', async (store, ...rest) => (target = await store.open(...rest)))
+  onNext('prepareCopy', async () => {
+    const batch = target.batch()
+    batch.delete(Buffer.from('khot/1'))
+    await batch.write()
+    vi.spyOn(Database.prototype, 'checkMirror').mockImplementation(() => {
+      if (writeFailure !== undefined) throw writeFailure
+    })
+  })
+  await expect(states.rewrite()).rejects.toThrow(writeFailure ?? 'the state should have')
+  expect([await numbers(), failures]).toEqual([['1'], expected])
 })
 
 it.each(['', '/records/0-0'])('no damage in the log of state/1%s lets a copy fail the state', async (database) => {
@@ -135,32 +205,18 @@ it.each(['', '/records/0-0'])('no damage in the log of state/1%s lets a copy fai
       if (field === 'block') await fs.writeFile(path, Buffer.from(bytes).fill(0, start, blockEnd), { flag: 'r+' })
       else await flip(path, start + Number(field), 0x40)
       const outcome = await readSnapshot(state).catch(String)
-      expect(outcome, `${field} at ${start}`).toMatch(
-        start < lastBlock ? /cannot be copied.*state.1/ : /cannot be copied|^read$/,
-      )
+      expect(outcome, `${field} at ${start}`).toContain('its files are damaged')
       await fs.writeFile(path, bytes, { flag: 'r+' })
     }
-  expect(await readSnapshot(state)).toBe('read')
-})
-
-it('no member relies on a state whose log has lost its end, and the next write reveals the damage', async () => {
-  const { state, where } = await open(0)
-  const write = () => new Writer(state).entry([['key', Buffer.alloc(100, 1)]]).then(() => state.drain())
-  await write()
-  expect(await state.checkFiles()).toBe(true)
-  await fs.truncate(await logIn(`${where}/records/0-0`), 50)
-  expect([await state.checkFiles(), state.damage]).toEqual([false, undefined])
-  await write()
-  expect(await state.checkFiles()).toBe(false)
-  expect(state.damage.detail).toContain('log is corrupt')
+  expect([await readSnapshot(state), state.damage]).toEqual(['read', undefined])
 })
 
 it('writes and compactions in progress are never taken for damage', async () => {
-  const { state, where } = await open()
+  const { state } = await open(2 * WRITES_PER_MIB, RECLAIMING)
   for (let round = 0; round < 8; round++) {
     const writing = overwrite(state, WRITES_PER_MIB)
-    for (let look = 0; look < 5; look++)
-      expect([undefined, 'ENOENT']).toContain(await findLiveDamage(where).catch(({ code }) => code))
+    for (let look = 0; look < 5; look++) await (await state.openSnapshot()).close()
     await writing
   }
+  expect(state.damage).toBeUndefined()
 })

@@ -263,7 +263,13 @@ it('fails without harm to the current state if it cannot mirror a new partition'
   })
   const engine = await store.open(1, 'new')
   const commit = vi.fn()
-  const task = { transform: ([, value]) => value, step: (copy) => copy(), settle: vi.fn(), commit }
+  const task = {
+    transform: ([, value]) => value,
+    step: (copy) => copy(),
+    settle: vi.fn(),
+    verify: async () => {},
+    commit,
+  }
   task.settle.mockImplementationOnce(() => {
     writesLeft = 1
     return engine.beginPartition(10, true)

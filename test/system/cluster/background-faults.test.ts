@@ -1,5 +1,5 @@
 // Faults that leave a node serving: `doctor` reports each of them until its cause is removed.
-import { chown, mkdir, readdir, rm, writeFile } from 'node:fs/promises'
+import { chown, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { run } from '../../cli/data-harness.ts'
@@ -70,19 +70,29 @@ it('a purge without the space for a second state, in main and in a store', async
   expect(await metrics()).toContain('\nquorate_purge_failing 0\n')
 })
 
-it('a damaged manifest of the only voter, which keeps its state although a new member is waiting', async () => {
+it('a damaged manifest of the only voter, which serves without room for a repair, and is repaired for a new member', async () => {
   await quorate('put', 'kept', 'value')
   const states = join(n1.dataDir, 'groups/0/state')
-  const manifest = (await readdir(states, { recursive: true })).find((name) => /^\d+.MANIFEST-/.test(name))
-  await writeFile(join(states, manifest), 'bad!', { flag: 'r+' })
+  const damage = async () => {
+    const manifest = (await readdir(states, { recursive: true })).find((name) => /^\d+.MANIFEST-\d+$/.test(name))
+    const intact = await readFile(join(states, manifest))
+    await writeFile(join(states, manifest), 'bad!', { flag: 'r+' })
+    return () => writeFile(join(states, manifest), intact, { flag: 'r+' })
+  }
+  await cluster.kill('n1')
+  n1.start(['--space-reserve', '1024GiB'])
+  await expect.poll(async () => (await quorate('get', 'kept')).exitCode).toBe(0)
+  const undo = await damage()
+  expect((await n1.http('GET', '/v1/backup')).text).toContain('files are damaged')
+  await expect.poll(doctor).toMatch(/state of n1 is damaged.*MiB of free disk space.*do not restart n1/s)
+  expect(String((await quorate('export')).stdout)).toContain('kept')
+
+  await undo()
+  await cluster.kill('n1')
+  await cluster.startAll()
+  await damage()
   const n2 = await cluster.newcomer('n2')
   n2.start()
-  await expect.poll(faults).toMatchObject([{ kind: 'damaged-state' }])
-  expect(await doctor()).toContain(`quorate export --output FILE --endpoints ${n1.url}`)
-  expect((await quorate('backup', join(directoryWith(), 'backup'))).exitCode).toBeGreaterThan(0)
-  expect((await quorate('put', 'later', 'value')).exitCode).toBe(0)
-  expect(String((await quorate('export')).stdout)).toMatch(/kept.*later/s)
-  await quorate('purge', 'unused')
   await n2.ready()
   expect(await faults()).toEqual([])
 })

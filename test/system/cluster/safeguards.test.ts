@@ -150,6 +150,17 @@ const SCENARIOS = {
     await restart(cluster, (node) => fs.renameSync(pathOf(node, 'moved'), pathOf(node, 'groups')))
   },
 
+  async 'Damaged files of a working state'(cluster) {
+    await each(cluster, async (node) => {
+      await responds(node, ({ status }) => status === 200, 'GET', '/v1/backup')
+      for (const log of filesOf(node, STATE, /\.log$/)) fs.truncateSync(log)
+      expect((await node.http('GET', '/v1/backup')).status).toBe(503)
+    })
+    await allLog(cluster, /repaired the files of the state/)
+    await each(cluster, (node) => responds(node, ({ status }) => status === 200, 'GET', '/v1/backup'))
+    await restart(cluster, () => {})
+  },
+
   async 'Corrupt state'(cluster) {
     await restart(cluster, (node) => compactLog(node.dataDir).then(() => remove(pathOf(node, `${STATE}/CURRENT`))))
     await allLog(cluster, /cannot be trusted[^]* serves http/)

@@ -6,7 +6,6 @@
 // - `EngineStore` holds numbered states.
 import type { Revision } from '../../../kv/types.ts'
 import type { Distrust } from '../../../node/ports.ts'
-import type { StateCorruptionError } from '../format/errors.ts'
 import type { EngineCallRunner } from './engine-limiter.ts'
 
 /** An atomic group of writes. `put` and `delete` copy the bytes. */
@@ -134,6 +133,8 @@ export interface RewriteTask {
   readonly step: <T>(copy: () => Promise<T>) => Promise<T>
   /** Resolves when all batches created so far have been written. */
   readonly settle: () => Promise<void>
+  /** Checks the complete new state while writes continue. A rejection cancels the rewrite. */
+  readonly verify: () => Promise<void>
   /** Makes the new state current on disk. No write is in progress during the call. */
   readonly commit: () => Promise<void>
 }
@@ -157,8 +158,8 @@ export interface EngineStore {
   prepareCopy?(from: number, to: number): Promise<void>
   /** Whether a power failure has torn a write to this closed state. A `repairing` copy omits that write. */
   isTorn?(number: number): Promise<boolean>
-  /** Checks the files that are read only when a state is opened. The state may be in use. */
-  findDamage?(number: number): Promise<StateCorruptionError | undefined>
+  /** Throws if opening this copy would silently skip damaged writes. */
+  checkCopy?(number: number): Promise<void>
   /** Syncs the directories of a complete, closed state. */
   sync(number: number): Promise<void>
   /** Stores in a state why it is distrusted. A file fault never replaces an earlier reason. */

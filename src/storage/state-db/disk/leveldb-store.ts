@@ -4,10 +4,10 @@ import type { Distrust } from '../../../node/ports.ts'
 import { writeLabel } from './distrust-codec.ts'
 import { SET_ASIDE } from './distrust.ts'
 import type { Engine, EngineStore, StateEngine } from './engine.ts'
-import { type StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
+import { StateDirectoryError } from '../format/errors.ts'
 import { copyDatabase, copyRepaired, prepareDatabaseCopy } from './leveldb-copy.ts'
 import { currentManifest } from './leveldb-manifest.ts'
-import { findLiveDamage } from './live-damage.ts'
+import { checkLogs } from './log-damage.ts'
 import { FIRST_PARTITION, PartitionedEngine } from './partitioned-engine.ts'
 import { ReopeningEngine } from './reopening-engine.ts'
 import { hasTornManifest } from './torn-manifest.ts'
@@ -78,8 +78,8 @@ export class LevelDbStore implements EngineStore {
     return hasTornManifest(this.describe(number))
   }
 
-  findDamage(number: number): Promise<StateCorruptionError | undefined> {
-    return findLiveDamage(this.describe(number))
+  checkCopy(number: number): Promise<void> {
+    return checkLogs(this.describe(number))
   }
 
   /** It skips the later partitions, which are small and may be dropped meanwhile. */

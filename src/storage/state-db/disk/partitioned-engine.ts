@@ -319,10 +319,13 @@ export class PartitionedEngine implements StateEngine {
       unused.set(database, mirror)
       database.beginMirror(mirror)
     }
-    const switchToTarget = async (): Promise<void> => {
-      this.#onNewPartition = undefined
+    const checkMirrors = (): void => {
       if (failures.length > 0) throw failures[0]
       for (const database of unused.keys()) database.checkMirror()
+    }
+    const switchToTarget = async (): Promise<void> => {
+      this.#onNewPartition = undefined
+      checkMirrors()
       await task.commit()
       for (const database of unused.keys()) unused.set(database, database.switchToMirror())
       this.#store = target.#store
@@ -337,6 +340,8 @@ export class PartitionedEngine implements StateEngine {
       const ends = new Map<Database, Buffer>()
       for (const database of existing) ends.set(database, await task.step(() => database.endOfRows()))
       for (const [database, end] of ends) await database.fillMirror(task, end)
+      // After a failed write to a mirror, a mismatch says nothing about this state.
+      await task.verify().finally(checkMirrors)
       await this.withoutWrites(switchToTarget)
     } finally {
       this.#onNewPartition = undefined

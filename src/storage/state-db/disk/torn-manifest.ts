@@ -50,7 +50,7 @@ function hasLostFlush({ logNumber, tables }: ManifestVersion, names: ReadonlySet
 }
 
 /** A record is written only after the previous one is durable. Lengths may be damaged, so every byte is tried. */
-export function hasRecordFrom(bytes: Buffer, from: number): boolean {
+function hasRecordFrom(bytes: Buffer, from: number): boolean {
   for (let at = from; at + HEADER_BYTES <= bytes.length; at++) {
     const type = bytes[at + HEADER_BYTES - 1]
     if ((type === FRAGMENT.full || type === FRAGMENT.first) && isIntact(bytes, at)) return true

@@ -1,11 +1,9 @@
 // Slowly reads a copy of the whole state to find corruption that no request has encountered. LevelDB's own checksums
 // are not enough, because a background compaction can rewrite corrupt data with a valid checksum.
-import { DecodeError } from '../../../lib/bytes.ts'
 import { BackgroundThrottle } from '../../background-throttle.ts'
-import { StateClosedError, StateCorruptionError } from '../format/errors.ts'
-import { readStoredMeta } from '../disk/stored-state.ts'
+import { StateClosedError } from '../format/errors.ts'
 import type { SnapshotSource } from './snapshot-source.ts'
-import { checkState } from './state-check.ts'
+import { checkStoredState } from './state-check.ts'
 
 const PAUSE_FACTOR = 4
 /** Each call reads about 256 KiB, so this pause limits a scrub to 5 MiB per second. */
@@ -49,7 +47,7 @@ export class Scrub {
   }
 
   async #run(): Promise<void> {
-    const { copy, run, clock, where } = this.#source
+    const { copy, run, clock } = this.#source
     const copied = await copy()
     const { engine } = copied
     const throttled = async <T>(call: () => Promise<T>): Promise<T> => {
@@ -60,12 +58,10 @@ export class Scrub {
       return result
     }
     try {
-      const { meta } = await throttled(() => readStoredMeta(engine, where))
-      await checkState({ ...this.#source, engine, limiter: { run: throttled } }, meta)
+      await checkStoredState({ ...this.#source, engine, limiter: { run: throttled } })
     } catch (error) {
       if (error instanceof StateClosedError || this.#throttle.isStopped) return
-      const found = error instanceof DecodeError ? new StateCorruptionError(where, error.message, error) : error
-      await run(() => Promise.reject(found)).catch(() => {})
+      await run(() => Promise.reject(error)).catch(() => {})
     } finally {
       await copied.dispose()
     }

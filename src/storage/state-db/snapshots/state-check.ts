@@ -8,6 +8,8 @@ import type { EngineCallRunner } from '../disk/engine-limiter.ts'
 import { scanRows, type Engine, type EngineRow } from '../disk/engine.ts'
 import { KEYSPACE, keyspaceRange, recordKey, userKeyOf } from '../format/keys.ts'
 import { readRows, type RowDigest } from '../disk/rows.ts'
+import { readStoredMeta } from '../disk/stored-state.ts'
+import { StateCorruptionError } from '../format/errors.ts'
 import { decodePointer, decodeRecord } from '../format/record-codec.ts'
 
 const ROWS_PER_CALL = 256
@@ -78,6 +80,16 @@ export async function checkState(state: CheckedState, meta: KvMeta): Promise<voi
   for await (const rows of readRows(engine, limiter, where))
     for (const [key, value] of rows) live.addRow(rowDigest(key, value))
   live.confirm(meta)
+}
+
+/** Checks a state against the metadata that it stores, and reports a mismatch as corruption. */
+export async function checkStoredState(state: CheckedState): Promise<void> {
+  const { engine, limiter, where } = state
+  try {
+    await checkState(state, (await limiter.run(() => readStoredMeta(engine, where))).meta)
+  } catch (error) {
+    throw error instanceof DecodeError ? new StateCorruptionError(where, error.message, error) : error
+  }
 }
 
 interface CheckedKey {

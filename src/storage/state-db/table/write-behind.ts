@@ -52,6 +52,11 @@ export class WriteBehind {
     this.#batchMarkers = options.batchMarkers
   }
 
+  /** All batches below this number are on disk. */
+  get nextBatch(): number {
+    return this.#batchMarkers.next
+  }
+
   /** Call after adding to the current generation. */
   changed(): void {
     this.#maybeStart()
