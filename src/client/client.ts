@@ -98,7 +98,7 @@ import type { SchemaOutput, StandardSchema } from './options/schema.ts'
 import { ConnectionEvents, type ClientEvents, type ClientListener } from './cluster/connection-events.ts'
 import { isBranded } from '../lib/brand.ts'
 import { withoutUndefined } from '../lib/objects.ts'
-import { warnOfSurplusArguments } from './parameter-counts.ts'
+import { checkSurplus } from './options/surplus-check.ts'
 
 /** An undefined argument stands for a prefix that is missing, unlike an omitted one. */
 const absentRange = ({ length }: IArguments): RangeOptions => (length === 0 ? {} : { prefix: undefined })
@@ -128,7 +128,6 @@ export class Client {
 
   static {
     Object.defineProperty(this.prototype, Symbol.for('quorate.Client'), { value: true })
-    warnOfSurplusArguments(this.prototype)
   }
 
   readonly #core: ClientCore
@@ -239,17 +238,20 @@ export class Client {
    * settles. Rejects with PRECONDITION_FAILED if a condition such as `ifUnchanged` is not satisfied.
    */
   put(key: Key, value: string | Uint8Array, options: PutOptions = NO_OPTIONS): Promise<PutResult> {
+    checkSurplus('client.put', arguments[3])
     return writes.put(this.#core, key, value, options)
   }
 
   /** Writes `JSON.stringify(value)` with the content type `application/json`. */
   async putJson(key: Key, value: unknown, options: PutJsonOptions = {}): Promise<PutResult> {
+    checkSurplus('client.putJson', arguments[3])
     checkOptions(options, ALLOWED.putJson)
     return this.put(key, checkedJsonText(this.#core.checks, value), { ...options, contentType: 'application/json' })
   }
 
   /** Deletes a key. Deleting a missing key succeeds with `deleted: false`. */
   delete(key: Key, options: DeleteOptions = NO_OPTIONS): Promise<DeleteResult> {
+    checkSurplus('client.delete', arguments[2])
     return writes.remove(this.#core, key, options)
   }
 
@@ -259,12 +261,14 @@ export class Client {
    * cents.
    */
   add(key: Key, by: bigint | number = 1, options: AddOptions = NO_OPTIONS): Promise<AddResult> {
+    checkSurplus('client.add', arguments[3])
     checkAmount(arguments, 1)
     return writes.step(this.#core, key, () => op.add(key, by), options)
   }
 
   /** Atomically appends to a value. Creates the key if it does not exist. */
   append(key: Key, value: string | Uint8Array, options: AddOptions = NO_OPTIONS): Promise<PutResult> {
+    checkSurplus('client.append', arguments[3])
     return writes.step(this.#core, key, () => op.append(key, value), options)
   }
 
@@ -355,6 +359,7 @@ export class Client {
    * ```
    */
   txn(): Txn {
+    checkSurplus('client.txn', arguments[0])
     return new Txn(this.#core, [], [], [])
   }
 
@@ -378,6 +383,7 @@ export class Client {
     body: (transaction: Transaction) => Promise<T> | T,
     options: TransactionOptions = {},
   ): Promise<T> {
+    checkSurplus('client.transaction', arguments[2])
     this.#core.drain.beginWrite('transaction', 'new')
     try {
       return await runOptimisticTransaction(this.#core, body, options)
@@ -394,6 +400,7 @@ export class Client {
    * await `watcher.ready` before you write.
    */
   watch(options: WatchOptions = {}): Watcher {
+    checkSurplus('client.watch', arguments[1])
     return new Watcher(this.#core, options)
   }
 
@@ -404,6 +411,7 @@ export class Client {
   /** Maintains an in-memory copy of all entries under a prefix: `mirror({ prefix: 'config/' })`. */
   mirror(this: Unchecked, prefix: Key | (MirrorOptions & { readonly prefix: Key }), options?: MirrorOptions): Mirror
   mirror(prefix: Key | (MirrorOptions & { readonly prefix: Key }), options: MirrorOptions = {}): Mirror {
+    checkSurplus('client.mirror', arguments[2])
     return new Mirror(this.#core, ...mirrorArguments(prefix, options))
   }
 
@@ -412,6 +420,7 @@ export class Client {
    * setting a default value or a Standard Schema.
    */
   settings<D extends object>(prefix: string, defaults: Defaults<D>, options?: SettingsOptions): Promise<Settings<D>> {
+    checkSurplus('client.settings', arguments[3])
     return Settings.open(this.#core, prefix, defaults, options)
   }
 
@@ -419,6 +428,7 @@ export class Client {
 
   /** Grants a lease. The client keeps it alive until it is revoked or the client is closed. */
   async lease(options: LeaseOptions): Promise<Lease> {
+    checkSurplus('client.lease', arguments[1])
     return grantLease(this.#core, options)
   }
 
@@ -490,6 +500,7 @@ export class Client {
    * other.
    */
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
+    checkSurplus('client.lock', arguments[2])
     checkOptions(options, ALLOWED.lock)
     keyString(name)
     return new Lock(this.#core, name, await acquire(this.#core, { kind: 'lock', name }, options))
@@ -501,6 +512,7 @@ export class Client {
    * If releasing fails, the process emits a warning and the lock expires after its TTL.
    */
   async withLock<T>(name: Key, body: (lock: Lock) => Promise<T> | T, options: LockOptions = {}): Promise<T> {
+    checkSurplus('client.withLock', arguments[3])
     checkFunction(body, 'the second argument of withLock(name, fn, options)')
     const { drain } = this.#core
     const start = (lock: Lock): Promise<T> => {
@@ -542,6 +554,7 @@ export class Client {
 
   /** Returns a handle for a leader election, without sending a request. */
   election(name: Key): Election {
+    checkSurplus('client.election', arguments[1])
     return new Election(this.#core, name)
   }
 
@@ -555,11 +568,13 @@ export class Client {
    * stored under `<name>/`.
    */
   semaphore(name: string, permits: number): Semaphore {
+    checkSurplus('client.semaphore', arguments[2])
     return new Semaphore(this.#core, name, permits)
   }
 
   /** Returns a lock that admits many readers or one writer. Its keys are stored under `<name>/`. */
   readWriteLock(name: string): ReadWriteLock {
+    checkSurplus('client.readWriteLock', arguments[1])
     return new ReadWriteLock(this.#core, name)
   }
 

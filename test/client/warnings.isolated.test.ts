@@ -130,9 +130,9 @@ const MISTAKES = {
   ],
   SURPLUS_ARGUMENT: [
     () => when('k', '=', '1'),
-    () => op.add('n', 1, 5),
+    () => when('k', when('other').exists),
+    () => client.keepRegistered('r', '1').update('2', { ifExists: true }),
     () => client.deleteRange({ prefix: 'k' }, () => {}),
-    async () => (await client.get('k')).text('hex'),
   ],
   MIRROR_NOT_READY: MIRROR_READS.map((read) => () => read(client.mirror('k'))),
   UNLOADED_SETTINGS: [() => withUnloadedSettings((values) => ({ ...values, a: 5 }))],
@@ -156,6 +156,7 @@ const beside = (before, other, after) => async () => {
 }
 
 const CORRECT = [
+  async () => (await client.get('k')).text({}, { user: 'ada' }, { operation: {} }),
   () => [
     ['k'].map(op.get.bind(op)),
     Array.from(['k'], when),
@@ -214,30 +215,74 @@ it.each(CORRECT)('correct code causes no warning in case %#', async (call) => {
   expect(kinds()).toEqual([])
 })
 
-/** These take any number of arguments, have their own check, or are not methods of the client. */
-const UNCOUNTED = /^(?:txn\.(?:if|then|else)$|transaction\.add|watcher|functions)/
+const CHECKS_SURPLUS = {
+  client:
+    'put putJson delete add append txn transaction watch mirror settings lease lock withLock election semaphore readWriteLock',
+  op: 'put putJson delete deleteRange add append',
+  txn: 'nested commit',
+  transaction: 'put putJson',
+  counter: 'add',
+  settings: 'set',
+  election: 'campaign observe',
+  semaphore: 'acquire',
+  readWriteLock: 'read write',
+}
+const LOST = [
+  () => {},
+  when('k').exists,
+  [when('k').isAbsent],
+  op.delete('k'),
+  { if: [] },
+  { ifRevision: 0 },
+  { ifUnchanged: undefined },
+  { ifAbsent: true },
+  { ifExists: true },
+  { fence: { name: 'l', token: 1 } },
+]
+/** What iteration helpers and event emitters pass to their callbacks. */
+const HARMLESS = [
+  [undefined],
+  [null],
+  [0, 3],
+  ['SIGTERM', 15],
+  [['k']],
+  [{ a: 'k' }],
+  [new Map()],
+  [new Event('abort')],
+]
 
-it.each(Object.keys(SUBJECTS))(
-  'every method of %s warns about a surplus argument, unless it is undefined',
+/** The check precedes validation. Invalid arguments keep the call from having any effect. */
+async function warnsOfSurplus(subject, method, parameters, surplus) {
+  vi.mocked(warnOfMisuse).mockClear()
+  try {
+    const result = subject[method](...parameters.map(() => null), ...surplus)
+    if (result instanceof Promise) await result
+    if (method === 'observe') await result.next()
+  } catch (error) {
+    expect(error.name).toBe('ClientError')
+  }
+  return kinds().includes('SURPLUS_ARGUMENT')
+}
+
+// A watcher has only the methods of an iterator, which would wait for an event.
+it.each(Object.keys(SUBJECTS).filter((name) => name !== 'watcher'))(
+  'the methods of %s warn about a surplus argument only if it is a condition or a function',
   async (name) => {
     const [open, methods] = SUBJECTS[name]
     const [subject] = [await open(client)].flat()
-    for (const [method, parameters] of Object.entries(methods)) {
-      if (UNCOUNTED.test(`${name}.${method}`)) continue
-      for (const surplus of [undefined, () => {}]) {
-        vi.mocked(warnOfMisuse).mockClear()
-        // The check precedes validation. Invalid arguments keep the call from having any effect.
-        try {
-          const result = subject[method](...parameters.map(() => null), surplus)
-          if (result instanceof Promise) await result
-        } catch (error) {
-          expect(error.name).toBe('ClientError')
-        }
-        expect(kinds().includes('SURPLUS_ARGUMENT'), method).toBe(surplus !== undefined)
-      }
-    }
+    for (const [method, parameters] of Object.entries(methods))
+      for (const surplus of HARMLESS)
+        expect(await warnsOfSurplus(subject, method, parameters, surplus), method).toBe(false)
+    for (const method of CHECKS_SURPLUS[name]?.split(' ') ?? [])
+      for (const lost of LOST) expect(await warnsOfSurplus(subject, method, methods[method], [lost]), method).toBe(true)
   },
 )
+
+it.each(Object.keys(SUBJECTS))('the methods of %s that are declared async are async functions', async (name) => {
+  const [subject] = [await SUBJECTS[name][0](client)].flat()
+  for (const [, star, method] of String(subject.constructor).matchAll(/^\s*async (\*?)(\w+)\(/gm))
+    expect(subject[method][Symbol.toStringTag], method).toBe(star ? 'AsyncGeneratorFunction' : 'AsyncFunction')
+})
 
 const manyCalls = () => Promise.all(Array.from({ length: 500 }, () => [WRITES[0](), READS[0]()]).flat())
 

@@ -12,6 +12,7 @@ import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 import { readDocuments, streamEnded } from '../connection/streams.ts'
 import { CursorStore, type ResponseHeaders } from '../connection/store-tracking.ts'
 import { retryTransient, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 export type CampaignOptions = LockOptions
 
@@ -37,6 +38,7 @@ export class Election {
    * observers and may have up to 4,096 bytes.
    */
   async campaign(value: string | Uint8Array = '', options: CampaignOptions = {}): Promise<Leadership> {
+    checkSurplus('election.campaign', arguments[2])
     checkOptions(options, ALLOWED.campaign)
     const queue = { kind: 'election', name: this.name } as const
     const held = await acquire(this.#core, queue, { ...options, value: ownBytes(valueBytes(value)) })
@@ -69,6 +71,7 @@ export class Election {
    * yields an earlier leader after a later one, unless the store was restored or created again.
    */
   async *observe(options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void> {
+    checkSurplus('election.observe', arguments[1])
     checkOptions(options, ALLOWED.observe)
     const subject = `the observer of the election ${JSON.stringify(keyText(this.name))}`
     const supervisor = new Supervisor(this.#core, { ...options, name: 'observe', subject })

@@ -2,6 +2,7 @@
 import type { ClientCore } from '../core.ts'
 import { reportMisuse } from '../errors/misuse.ts'
 import { acquireHold, type Hold, type LineOptions, type MayProceed } from './wait-queue.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 /**
  * A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. Waiting fails in
@@ -20,11 +21,13 @@ export class ReadWriteLock {
 
   /** Acquires a shared read lock. */
   read(options: LineOptions = {}): Promise<Hold> {
+    checkSurplus('readWriteLock.read', arguments[1])
     return this.#acquire('read', options)
   }
 
   /** Acquires the exclusive write lock. */
   write(options: LineOptions = {}): Promise<Hold> {
+    checkSurplus('readWriteLock.write', arguments[1])
     return this.#acquire('write', options)
   }
 

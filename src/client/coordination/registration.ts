@@ -20,6 +20,7 @@ import { warn } from '../errors/warning.ts'
 import { revokeLease } from '../keys/writes.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 export interface RegistrationOptions extends RecoveryOptions {
   /** TTL of the key's lease in milliseconds. If the process dies, the key expires after this time. Default: 15,000. */
@@ -124,6 +125,7 @@ export class KeptRegistration implements UpdatableRegistration {
   }
 
   async update(value: string | Uint8Array): Promise<void> {
+    checkSurplus('registration.update', arguments[1])
     // The bytes are copied, because they may be written again long after the call.
     this.#put = { ...this.#put, value: ownCopy(valueBytes(value)) }
     const update = ++this.#updates

@@ -3,6 +3,7 @@ import { argumentError } from '../errors/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import { reportMisuse } from '../errors/misuse.ts'
 import { acquireHold, type Hold, type LineOptions } from './wait-queue.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 /** A semaphore with a fixed number of permits, granted in FIFO order. Its keys are stored under `<name>/`. */
 export class Semaphore {
@@ -26,6 +27,7 @@ export class Semaphore {
    * client deletes the waiter's key.
    */
   acquire(options: LineOptions = {}): Promise<Hold> {
+    checkSurplus('semaphore.acquire', arguments[1])
     const mayProceed = (_key: string, before: readonly string[]): boolean => before.length < this.permits
     return acquireHold(this.#core, { prefix: `${this.name}/`, kind: 'permit', mayProceed }, options)
   }

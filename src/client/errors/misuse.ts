@@ -42,8 +42,7 @@ const WARNINGS = {
     'this key contains the keyText of a binary key, where U+FFFD replaces the invalid bytes, so it names another key; pass key instead of keyText',
   UNCOMMITTED_ENTRY:
     'after tx.put, tx.get returns an entry with the placeholder revision 0, so this condition means that the key is absent; read the key again after the commit',
-  SURPLUS_ARGUMENT:
-    'any further argument is ignored, even a condition or a callback; see the reference for where it belongs',
+  SURPLUS_ARGUMENT: 'a condition or a function is ignored; see the reference for where it belongs',
   MIRROR_NOT_READY: 'the mirror has not been loaded yet, so every key seems to be missing; await mirror.ready first',
   UNLOADED_SETTINGS:
     'the settings have not been loaded, so this call overwrites the stored values with the defaults; pass only the settings that change, or check isLoaded first',

@@ -7,6 +7,7 @@ import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { ALLOWED, toleratedOptions } from '../options/option-checks.ts'
 import type { CallOptions, NotedOptions } from '../options/options.ts'
 import { addResult } from './results.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 /** An atomic 64-bit counter stored in one key. */
 export class Counter {
@@ -24,6 +25,7 @@ export class Counter {
    * Adds to the counter and resolves with its new value. If all callers add positive numbers, each gets a unique value.
    */
   async add(by: bigint | number = 1, options: NotedOptions = {}): Promise<bigint> {
+    checkSurplus('counter.add', arguments[2])
     checkAmount(arguments, 0)
     const command = addCommand(this.key, by)
     const { checks } = this.#core

@@ -1,47 +1,16 @@
-// Detects an argument that a function would ignore, such as the condition in `client.txn(condition)`. TypeScript
-// rejects such calls, but JavaScript does not.
+// Detects a condition or a function that a method would ignore, as in `txn(condition)` or `lock(name, options, fn)`.
+// TypeScript rejects such calls, but JavaScript does not. Other surplus arguments are normal for a method that serves as
+// a callback, which may receive an index, a collection or an event.
+import { isObject } from '../../lib/objects.ts'
 import { warnOfMisuse } from '../errors/misuse.ts'
 
-/** `count` is the number of parameters, including the optional ones. */
-export function checkSurplus(name: string, given: ArrayLike<unknown>, count: number): void {
-  if (given.length <= count) return
-  const values = Array.from(given)
-  if (isFromIteration(values) || values.slice(count).every((value) => value === undefined)) return
-  if (HAS_OWN_CHECK[name]?.(values[count]) === true) return
-  const limit = count === 0 ? 'no arguments' : `at most ${count} ${count === 1 ? 'argument' : 'arguments'}`
-  warnOfMisuse('SURPLUS_ARGUMENT', `${name} takes ${limit}`)
-}
+/** These identify the options of a conditional write, a comparison, and a step or the document of a transaction. */
+const FIELDS = ['ifRevision', 'ifUnchanged', 'ifAbsent', 'ifExists', 'fence', 'operand', 'operation', 'if']
 
-const isObject = (value: unknown): boolean => typeof value === 'object'
+const isCondition = (value: unknown): boolean => isObject(value) && FIELDS.some((field) => field in value)
 
-/** These methods report such a surplus argument themselves, because they may have to reject it. */
-const HAS_OWN_CHECK: Readonly<Record<string, (surplus: unknown) => boolean>> = {
-  'client.deleteRange': isObject,
-  'tx.delete': isObject,
-  'tx.add': (surplus) => surplus !== undefined,
-}
-
-/** `keys.map(op.get)` also passes an index and the array, and `Array.from(keys, op.get)` an index. */
-function isFromIteration(values: readonly unknown[]): boolean {
-  const last = values.at(-1)
-  if (values.length < 3) return Number.isInteger(values[1])
-  return Array.isArray(last) ? Number.isInteger(values.at(-2)) : last instanceof Set || last instanceof Map
-}
-
-/** Adds the check to methods of `target`. `counts` is needed because `Function.length` omits optional parameters. */
-export function checkMethods<T extends object>(
-  owner: string,
-  target: T,
-  counts: Partial<Record<keyof T, number>>,
-): void {
-  for (const [key, count] of Object.entries(counts) as [string, number][]) {
-    const method = Reflect.get(target, key) as (...values: unknown[]) => unknown
-    const name = `${owner}.${key}`
-    const checked = function (this: unknown, ...values: unknown[]): unknown {
-      if (values.length > count) checkSurplus(name, values, count)
-      return method.apply(this, values)
-    }
-    Object.defineProperties(checked, { name: { value: key }, length: { value: method.length } })
-    Reflect.set(target, key, checked)
-  }
+/** `surplus` is the argument after the method's last parameter. */
+export function checkSurplus(method: string, surplus: unknown): void {
+  if (typeof surplus === 'function' || isCondition(Array.isArray(surplus) ? surplus[0] : surplus))
+    warnOfMisuse('SURPLUS_ARGUMENT', `${method} has too many arguments`)
 }

@@ -10,6 +10,7 @@ import { reportMisuse, warnOfMisuse } from '../errors/misuse.ts'
 import { BypassCheck } from './bypass-check.ts'
 import { checkConditions, checkOptions, NO_OPTIONS } from './option-checks.ts'
 import type { FenceOption, Lifetime, RangeOptions, WriteConditions } from './options.ts'
+import { checkSurplus } from './surplus-check.ts'
 
 type Protections = WriteConditions & { readonly fence?: FenceOption | undefined }
 
@@ -50,6 +51,7 @@ export class WriteChecks {
   /** Checks the second argument of a write that takes only one. It may have a fence or a condition. */
   surplus(method: string, argument: unknown): void {
     if (typeof argument === 'object') reportMisuse(this, 'IGNORED_OPTION', `${method} takes one argument`)
+    else checkSurplus(method, argument)
   }
 
   /** Checks the range of a deletion. */

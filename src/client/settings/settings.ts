@@ -47,6 +47,7 @@ import { hasRoundedInteger } from './inexact-integers.ts'
 import type { SavedSettings } from './file-format.ts'
 import { SettingsFile } from './settings-file.ts'
 import { UnknownSettings } from './unknown-settings.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 /** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
 const LOOK_BACK_MAX = 20
@@ -195,6 +196,7 @@ export class Settings<D extends object> implements AsyncDisposable {
    * with BAD_PARAMETER, writing nothing, if any value is invalid.
    */
   async set(changes: SettingChanges<D>, options: NotedOptions = {}): Promise<void> {
+    checkSurplus('settings.set', arguments[2])
     checkOptions(options, ALLOWED.noted)
     const changed = changesIn(this.#group, changes)
     if (changed.length === 0) return

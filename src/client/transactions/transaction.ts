@@ -23,6 +23,7 @@ import { pause } from '../connection/pause.ts'
 import { backoffMs } from '../connection/timing.ts'
 import { hasCode } from '../connection/supervisor.ts'
 import { SnapshotReader } from './snapshot-reader.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 export interface TransactionOptions extends NotedOptions {
   /**
@@ -142,6 +143,7 @@ export class Transaction {
    * `{ lease: entry.lease }`.
    */
   put(key: Key, value: string | Uint8Array, options: Lifetime & { readonly contentType?: string } = {}): void {
+    checkSurplus('tx.put', arguments[3])
     checkOptions(options, PUT_OPTIONS)
     const operation = putCommand(key, value, options)
     if (!this.#writes.has(operation.key)) this.#core.checks.lifetime(this.#read.get(operation.key)?.entry, options)
@@ -155,6 +157,7 @@ export class Transaction {
 
   /** Writes `JSON.stringify(value)` when the transaction commits. */
   putJson(key: Key, value: unknown, options: Lifetime = {}): void {
+    checkSurplus('tx.putJson', arguments[3])
     // The spread below would hide a value that is not an object.
     checkOptions(options, PUT_OPTIONS)
     this.put(key, checkedJsonText(this.#core.checks, value), { ...options, contentType: 'application/json' })

@@ -1,5 +1,6 @@
 // The building blocks of a transaction: comparisons (`when`) and operations (`op`). Each operation carries its result
 // type, so the results of a transaction form a typed tuple.
+import { OPERATORS } from '../../api/codec/command-fields.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import {
   NO_CONDITION,
@@ -16,8 +17,7 @@ import { argumentError } from '../errors/client-error.ts'
 import { addCommand, deleteCommand, deleteRangeCommand, putCommand, rangeOf, valueBytes } from '../options/commands.ts'
 import { jsonText, lossIn } from '../options/json-text.ts'
 import { checkScope } from '../options/scope-check.ts'
-import { checkSurplus } from '../options/surplus-check.ts'
-import type { Misuse } from '../errors/misuse.ts'
+import { warnOfMisuse, type Misuse } from '../errors/misuse.ts'
 import { hasUndefinedBound, revisionAsRead } from '../options/write-checks.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 import { entryOfResult, type Entry } from '../entries/entry.ts'
@@ -37,6 +37,7 @@ import {
   type DeleteRangeResult,
   type RangeAnswer,
 } from '../keys/results.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 /** An operation in a transaction, created with `op`. @opaque */
 export interface TxnStep<R> {
@@ -73,6 +74,7 @@ export const STEP_MISUSES = new WeakMap<TxnStep<unknown>, [kind: Misuse, detail?
 export const op = {
   /** Writes a value. */
   put(key: Key, value: string | Uint8Array, options: TxnPutOptions = {}): TxnStep<PutResult> {
+    checkSurplus('op.put', arguments[3])
     checkOptions(options, TXN_ALLOWED.put)
     const leases = options.lease !== undefined && { leases: [options.lease] }
     return { operation: putCommand(key, value, options), read: (result) => putResult(result, key), ...leases }
@@ -80,6 +82,7 @@ export const op = {
 
   /** Writes `JSON.stringify(value)` with the content type `application/json`. */
   putJson(key: Key, value: unknown, options: Omit<TxnPutOptions, 'contentType'> = {}): TxnStep<PutResult> {
+    checkSurplus('op.putJson', arguments[3])
     checkOptions(options, TXN_ALLOWED.putJson)
     const text = jsonText(value)
     const step = op.put(key, text, { ...options, contentType: 'application/json' })
@@ -90,12 +93,14 @@ export const op = {
 
   /** Deletes a key. If it does not exist, `deleted` is false. */
   delete(key: Key, options: { readonly prev?: boolean } = {}): TxnStep<DeleteResult> {
+    checkSurplus('op.delete', arguments[2])
     checkOptions(options, TXN_ALLOWED.delete)
     return { operation: deleteCommand(key, options), read: (result) => deleteResult(result, key) }
   },
 
   /** Deletes all keys in a range. */
   deleteRange(options: RangeOptions): TxnStep<DeleteRangeResult> {
+    checkSurplus('op.deleteRange', arguments[1])
     checkOptions(options, TXN_ALLOWED.bounds)
     const step = { operation: deleteRangeCommand(options), read: deleteRangeResult }
     if (hasUndefinedBound(options)) STEP_MISUSES.set(step, ['UNDEFINED_BOUND'])
@@ -104,11 +109,13 @@ export const op = {
 
   /** Adds to a counter. A missing key counts as 0. */
   add(key: Key, by: bigint | number): TxnStep<AddResult> {
+    checkSurplus('op.add', arguments[2])
     return { operation: addCommand(key, by), read: addResult }
   },
 
   /** Appends to a value. A missing key counts as empty. */
   append(key: Key, value: string | Uint8Array): TxnStep<PutResult> {
+    checkSurplus('op.append', arguments[2])
     const operation = { op: 'append', key: keyString(key), value: valueBytes(value), condition: NO_CONDITION } as const
     return { operation, read: (result) => putResult(result, key) }
   },
@@ -206,28 +213,22 @@ export interface EntryComparison extends Comparison {
 
 /** Starts a comparison on one key, or on every key in a range (`{ prefix }` or `{ from, to }`). */
 export function when(keys: Key | RangeOptions): EntryComparison {
-  checkSurplus('when', arguments, 1)
+  if (OPERATORS.includes(arguments[1] as CompareOperator)) warnOfMisuse('SURPLUS_ARGUMENT', 'when takes no operator')
+  checkSurplus('when', arguments[1])
   const range = isKey(keys) ? rangeOfKey(keyString(keys)) : comparedRange(keys)
-  const compare = (target: 'version' | 'createRevision' | 'modRevision') =>
-    function (operator: CompareOperator, operand: number): Compare {
-      checkSurplus('a comparison', arguments, 2)
-      return { range, operator, target, operand: natural(operand) }
-    }
+  const compare =
+    (target: 'version' | 'createRevision' | 'modRevision') =>
+    (operator: CompareOperator, operand: number): Compare => ({ range, operator, target, operand: natural(operand) })
   return {
     isUnchanged(entry) {
-      checkSurplus('isUnchanged', arguments, 1)
       if (!isKey(keys)) throw argumentError('BAD_PARAMETER', 'isUnchanged compares one key, not a range')
       return compare('modRevision')('=', revisionAsRead(keys, entry))
     },
     version: compare('version'),
     createRevision: compare('createRevision'),
     revision: compare('modRevision'),
-    value(operator, operand) {
-      checkSurplus('a comparison', arguments, 2)
-      return { range, operator, target: 'value', operand: valueBytes(operand) }
-    },
+    value: (operator, operand) => ({ range, operator, target: 'value', operand: valueBytes(operand) }),
     lease(operator, operand) {
-      checkSurplus('a comparison', arguments, 2)
       const lease = operand === undefined ? '' : leaseIdOf(operand)
       if (lease === undefined)
         throw argumentError('BAD_PARAMETER', 'a lease must be compared with a Lease, a lease ID or undefined')

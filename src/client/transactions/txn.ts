@@ -12,6 +12,7 @@ import type { FenceOption, NotedOptions } from '../options/options.ts'
 import { writeAsIssued } from '../keys/issuing-store.ts'
 import { BuilderLineage } from './builder-lineage.ts'
 import { STEP_MISUSES, type TxnStep } from './txn-steps.ts'
+import { checkSurplus } from '../options/surplus-check.ts'
 
 export interface CommitOptions extends NotedOptions {
   /** Commits only while this lock is held. */
@@ -95,6 +96,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
 
   /** Turns this transaction into an operation for use inside another transaction. */
   nested(): TxnStep<TxnOutcome<Then, Else>> {
+    checkSurplus('txn.nested', arguments[0])
     return {
       operation: this.#command(),
       leases: this.#leases(),
@@ -107,6 +109,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
 
   /** Executes the transaction atomically, at a single store revision. */
   async commit(options: CommitOptions = {}): Promise<TxnOutcome<Then, Else>> {
+    checkSurplus('txn.commit', arguments[1])
     const { checks } = this.#core
     checks.options(options, ALLOWED.commit)
     const command: TxnCommand = { ...this.#command(), ...fenceOf(options.fence) }

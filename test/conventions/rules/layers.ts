@@ -48,7 +48,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['keys', 'cluster'],
     ['transactions', 'watches', 'history'],
     ['coordination', 'settings'],
-    ['open-core.ts', 'parameter-counts.ts'],
+    ['open-core.ts'],
     ['client.ts'],
     ['index.ts'],
     ['adapters'],
