@@ -53,7 +53,7 @@ export interface ClientCoreSettings extends CallQueueLimits {
 
 export class ClientCore implements CallHost {
   readonly context: CallContext
-  readonly prng: Prng
+  readonly idPrng: Prng | undefined
   readonly inflightMax: number
   readonly #queue: CallQueue
   /** Every request in flight, including batches and internal requests. `close` cancels them. */
@@ -77,9 +77,9 @@ export class ClientCore implements CallHost {
   readonly #finishing = new Set<Promise<void>>()
   readonly #closed = new AbortController()
 
-  constructor(context: CallContext, prng: Prng, settings: ClientCoreSettings) {
+  constructor(context: CallContext, idPrng: Prng | undefined, settings: ClientCoreSettings) {
     this.context = context
-    this.prng = prng
+    this.idPrng = idPrng
     this.inflightMax = settings.inflightMax
     this.checks = new WriteChecks(settings.isStrict ?? false)
     this.#reads = new ReadBatcher(this)

@@ -9,6 +9,7 @@ import { Endpoints } from './connection/endpoints.ts'
 import { checkEjectedEndpoints } from './connection/health-check.ts'
 import { Timing } from './connection/timing.ts'
 import { DEFAULTS, type ClientOptions } from './options/options.ts'
+import { randomId } from './sessions/random-id.ts'
 import { SessionWriter } from './sessions/session-writer.ts'
 import { ServingStore } from './connection/serving-store.ts'
 import { RespondingStore, type ExpectedStore } from './connection/store-tracking.ts'
@@ -23,7 +24,7 @@ export interface ClientPorts {
   readonly transport?: Transport
   /** Measures timeouts and retry delays. Default: the system clock. */
   readonly clock?: ClientClock
-  /** The source of the client's random choices. */
+  /** The source of the client's random choices and IDs. Each client needs its own seed. Default: the system's source. */
   readonly prng?: Prng
   /** The default `owner` of locks. */
   readonly processName?: string
@@ -45,7 +46,7 @@ export const EMBEDDED_PORTS = new WeakSet<ClientPorts>()
 export function openCore(options: ClientOptions, given: ClientPorts, client: object): ClientCore {
   const urls = parseEndpoints(options.endpoints)
   const ports = given.transport === undefined ? { ...memoryPorts(urls, client), ...given } : given
-  const prng = ports.prng ?? new Prng(randomSeed())
+  const prng = ports.prng ?? new Prng(randomId())
   const clock = ports.clock ?? SYSTEM_CLOCK
   const expected = EXPECTED_STORES.get(given)
   const pauses = prng.fork('pauses')
@@ -61,7 +62,7 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
     store: new RespondingStore(expected?.identity),
     servingStore: new ServingStore(expected?.identity, clock),
   }
-  const core = new ClientCore(context, prng.fork('ids'), {
+  const core = new ClientCore(context, ports.prng?.fork('ids'), {
     name: options.name ?? '',
     isStrict: options.strict ?? false,
     inflightMax: options.inflightMax ?? DEFAULTS.inflightMax,
@@ -96,9 +97,6 @@ export function storePorts(parent: ClientPorts): ClientPorts {
   if (EMBEDDED_PORTS.has(parent)) EMBEDDED_PORTS.add(ports)
   return ports
 }
-
-/** Returns 104 random bits. Session and lease IDs are derived from this seed and must be unique across clients. */
-const randomSeed = (): string => `${Math.random()}/${Math.random()}`
 
 /** Leaves space for the rest of a lock owner's name, even if the host name has multi-byte characters. */
 const HOST_LENGTH_MAX = 64

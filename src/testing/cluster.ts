@@ -21,6 +21,7 @@ import { MemberDisk, WALL_MS } from './memory-member.ts'
 import { MemoryNetwork, type Delivery } from './memory-network.ts'
 import { openMember, type MemberProcess } from './open-member.ts'
 import { registerStores, storeNames } from './test-stores.ts'
+import { randomId } from '../client/sessions/random-id.ts'
 
 /** A connected majority elects a leader within this many milliseconds, unless there is a bug. */
 const LEADER_MS_MAX = 60_000
@@ -72,7 +73,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** @internal */
   constructor(options: TestClusterOptions, name = MAIN_STORE, main?: TestCluster) {
-    const { nodes = 3, seed = Math.random(), realTime = true, tick, logger = SILENT_LOGGER } = options
+    const { nodes = 3, seed = randomId(), realTime = true, tick, logger = SILENT_LOGGER } = options
     this.#clock = main ? main.#clock : new VirtualClock(realTime ? undefined : WALL_MS)
     this.#stores = main ? main.#stores : new Map()
     this.#name = name

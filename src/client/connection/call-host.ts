@@ -8,7 +8,8 @@ import type { CallContext } from './call-context.ts'
 
 export interface CallHost {
   readonly context: CallContext
-  readonly prng: Prng
+  /** The source of IDs, if a generator was injected. */
+  readonly idPrng: Prng | undefined
   /** Runs a request that does not count towards `inflightMax`. */
   track<T>(call: Call<T>): Promise<T>
   /** Called when a call finishes. Starts the next queued call. */

@@ -46,7 +46,7 @@ export interface LeaseTerm {
 
 /** Chooses the ID of a lease that is about to be granted. */
 export const newTerm = (core: ClientCore, ttlMs = TTL_MS_DEFAULT): LeaseTerm => ({
-  id: randomId(core.prng),
+  id: randomId(core.idPrng),
   ttlMs,
   renewedAtMs: core.context.clock.now(),
   mayExist: false,

@@ -141,7 +141,7 @@ class LockProtocol implements QueueProtocol<number> {
     const { kind, name } = queue
     if (Buffer.byteLength(options.owner ?? '') > OWNER_BYTES_MAX)
       throw argumentError('BAD_PARAMETER', `the option owner must have at most ${OWNER_BYTES_MAX} bytes`)
-    const owner = `${options.owner ?? core.context.processName}/${randomId(core.prng)}`
+    const owner = `${options.owner ?? core.context.processName}/${randomId(core.idPrng)}`
     this.name = kind === 'lock' ? 'lock' : 'campaign'
     this.subject = `the wait for the ${kind} ${JSON.stringify(keyText(name))}`
     this.#core = core

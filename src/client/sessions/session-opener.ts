@@ -165,9 +165,9 @@ export class SessionOpener {
   }
 
   #replacement(): Attempt {
-    const { context, prng } = this.#host
+    const { context, idPrng } = this.#host
     // Use a new ID for each attempt. If a response is lost, that session is never used and eventually expires.
-    const [id, ttlMs, retired, sentAtMs] = [randomId(prng), this.#nextTtlMs, this.#retired, context.clock.now()]
+    const [id, ttlMs, retired, sentAtMs] = [randomId(idPrng), this.#nextTtlMs, this.#retired, context.clock.now()]
     const open = { op: 'session-open', session: id, ttlMs } as const
     return {
       commands: retired === undefined ? [open] : [closeCommand(retired), open],

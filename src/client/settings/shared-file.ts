@@ -3,6 +3,7 @@
 // Writers exclude each other without a lock, which a crash could leave behind. Each creates a temporary file, deletes
 // those of all others, reads the file, and renames its own. Of two writers that overlap, at least one has lost its
 // temporary file, so its rename fails, and it starts again.
+import { randomBytes, randomInt } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { syncHandle } from '../../platform/sync-handle.ts'
@@ -28,7 +29,7 @@ export async function readSharedFile(path: string): Promise<string | undefined> 
 export async function updateSharedFile(path: string, update: Update): Promise<void> {
   for (let attempt = 1; !(await replace(path, update)); attempt++) {
     if (attempt === CONFLICTS.attemptsMax) throw new Error('other processes keep replacing it')
-    await new Promise((done) => setTimeout(done, Math.random() * CONFLICTS.pauseMs * attempt))
+    await new Promise((done) => setTimeout(done, randomInt(CONFLICTS.pauseMs * attempt)))
   }
 }
 
@@ -40,7 +41,7 @@ async function replace(given: string, update: Update): Promise<boolean> {
   const path = link === undefined ? given : resolve(await fs.realpath(dirname(given)), link)
   const [directory, name] = [dirname(path), basename(path)]
   await makeDirectory(directory)
-  const temporary = `${name}.${Math.floor(Math.random() * 2 ** 52)}.tmp`
+  const temporary = `${name}.${randomBytes(8).readBigUInt64LE()}.tmp`
   const handle = await fs.open(join(directory, temporary), 'wx', 0o600)
   try {
     for (const other of await fs.readdir(directory))
