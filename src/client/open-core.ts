@@ -24,7 +24,7 @@ export interface ClientPorts {
   readonly transport?: Transport
   /** Measures timeouts and retry delays. Default: the system clock. */
   readonly clock?: ClientClock
-  /** The source of the client's random choices and IDs. Each client needs its own seed. Default: the system's source. */
+  /** The source of the client's random choices and IDs. Each client needs its own seed. Default: the system. */
   readonly prng?: Prng
   /** The default `owner` of locks. */
   readonly processName?: string

@@ -24,6 +24,13 @@ export const BANS: readonly Ban[] = [
     reason: 'time comes from the clock port or the batch',
   },
   { folders: PURE, pattern: /(?<![\w$])Math\.random\b/g, reason: 'randomness comes from an injected Prng' },
+  {
+    folders: ['src/'],
+    // The pure layers have their own rule, and the two files only spread out reconnections.
+    except: new RegExp(`^(?:${PURE.join('|')})|/(?:connection/tls|certificate-login)\\.ts$`),
+    pattern: /(?<![\w$])Math\.random\b/g,
+    reason: 'applications stub or seed it; use randomBytes',
+  },
   { folders: PURE, pattern: names('crypto'), reason: 'randomness comes from an injected Prng' },
   {
     folders: PURE,
