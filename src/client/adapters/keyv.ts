@@ -67,6 +67,10 @@ export class KeyvQuorate {
     return this
   }
 
+  // Keyv declares get, getMany and iterator as generic. TypeScript ignores that when it compares overloads, so the
+  // repeated signatures make this class a KeyvStoreAdapter. Generic ones would reject the overrides of subclasses.
+  get(key: string): Promise<string | undefined>
+  get(key: string): Promise<string | undefined>
   async get(key: string): Promise<string | undefined> {
     for (const name of this.#namesOf(key)) {
       const entry = await this.#client.get(name)
@@ -75,6 +79,8 @@ export class KeyvQuorate {
     return undefined
   }
 
+  getMany(keys: readonly string[]): Promise<(string | undefined)[]>
+  getMany(keys: readonly string[]): Promise<(string | undefined)[]>
   getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
     return Promise.all(keys.map((key) => this.get(key)))
   }
@@ -111,6 +117,8 @@ export class KeyvQuorate {
     await deletePrefix(this.#client, this.#prefix + this.#of(this.namespace))
   }
 
+  iterator(namespace?: string): AsyncGenerator<[string, string], void, undefined>
+  iterator(namespace?: string): AsyncGenerator<[string, string], void, undefined>
   async *iterator(namespace?: string): AsyncGenerator<[string, string], void, undefined> {
     this.#checkUnshared()
     const prefix = this.#prefix + this.#of(namespace)
