@@ -1,6 +1,6 @@
 // Detects a condition or a function that a method would ignore, as in `txn(condition)` or `lock(name, options, fn)`.
-// TypeScript rejects such calls, but JavaScript does not. Other surplus arguments are normal for a method that serves as
-// a callback, which may receive an index, a collection or an event.
+// TypeScript rejects such calls, but JavaScript does not. Other surplus arguments are normal for a method that serves
+// as a callback, which may receive an index, a collection or an event.
 import { isObject } from '../../lib/objects.ts'
 import { warnOfMisuse } from '../errors/misuse.ts'
 
