@@ -200,3 +200,17 @@ describe('the validation of responses', () => {
     expect(violationsOf(request, status, headers, body)).toEqual([expect.stringContaining(violation)])
   })
 })
+
+it('rejects an empty body wherever one is required, but not an empty transaction', async () => {
+  const { app, node } = await openApp()
+  const required = ENDPOINTS.filter(({ path, body }) => body?.isRequired && !path.startsWith('/v1/stores'))
+  expect(required.map(({ path }) => path)).toContain('/v1/txn')
+  for (const { method, path, body } of required)
+    for (const payload of [undefined, '', ' \n', '\ufeff']) {
+      const headers = { 'content-type': body.type ?? 'application/json' }
+      const { statusCode } = await app.server.inject({ method, url: path.replace(/\{.*\}/, 'a'), headers, payload })
+      expect(statusCode, `${path} ${JSON.stringify(payload)}`).toBe(400)
+    }
+  expect(node.writes).toEqual([])
+  expect((await app.server.inject({ method: 'POST', url: '/v1/txn', payload: '{}' })).json().succeeded).toBe(true)
+})

@@ -49,9 +49,13 @@ function readBodyAndHandle(endpoint: HttpEndpoint, call: EndpointCall): void {
   const { body } = endpoint
   const { jsonBytesMax } = HTTP_LIMITS
   if (body?.kind === 'json')
-    afterFormattedBody(call, body.bytesMax ?? jsonBytesMax, checkJsonType, (bytes) =>
-      admitAndHandle(endpoint, { ...call, bytes }, body.read(new JsonObjectReader(parseJson(bytes), ''), query)),
-    )
+    afterFormattedBody(call, body.bytesMax ?? jsonBytesMax, checkJsonType, (bytes) => {
+      // This comes first, because an error that names a missing field is more helpful.
+      const fields = body.read(new JsonObjectReader(parseJson(bytes), ''), query)
+      if (body.isRequired === true && bytes.length === 0)
+        throw new QuorateError('BAD_REQUEST', 'The body is empty: send a JSON object.')
+      admitAndHandle(endpoint, { ...call, bytes }, fields)
+    })
   else if (body?.kind === 'ignored')
     afterOptionalBody(context, request, reply, jsonBytesMax, (bytes) => admitAndHandle(endpoint, { ...call, bytes }))
   else admitAndHandle(endpoint, call)
