@@ -85,7 +85,9 @@ export const keyEndpoints = [
       wait: param.duration('Long poll: wait up to this long for the key to change; 204 if it does not'),
       after: param.integer('With wait: wait for a change after this revision; defaults to the current revision'),
       'If-Match': param.header('* or entity tags; 412 if none matches'),
-      'If-None-Match': param.header('* or entity tags; 304 if one matches'),
+      'If-None-Match': param.header(
+        '* or entity tags; 304 if one matches. With wait and no after: respond immediately if the key exists and none matches',
+      ),
       [CONFLICTS_HEADER]: param.integerHeader(
         'Before a conditional write of this key: how often that write has failed, starting at 0. If the key is contended, such reads take turns, and wait for up to 800 ms',
       ),

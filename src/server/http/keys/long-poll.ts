@@ -8,6 +8,7 @@ import type { HttpContext } from '../context.ts'
 import { sendReadResult, readKey } from './key-responses.ts'
 import { allowIdle } from '../connections/streams.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
+import { hasOnlyOtherTags } from '../parsing/conditions.ts'
 
 export interface LongPollOptions {
   readonly waitMs: number
@@ -26,7 +27,9 @@ export function waitForChange(
   const { responder } = context
   readKey(responder, reply, key, wait.options, (found) => {
     const after = wait.after ?? found.revision
-    if (found.entry !== undefined && found.entry.modRevision > after)
+    const isChanged = (modRevision: number): boolean =>
+      wait.after === undefined ? hasOnlyOtherTags(request.headers, modRevision) : modRevision > after
+    if (found.entry !== undefined && isChanged(found.entry.modRevision))
       return sendReadResult(responder, request, reply, found, true)
     responder.memory.release(reply)
     new LongPoll(context, request, reply, wait).start(key, after, found)
@@ -82,10 +85,10 @@ class LongPoll {
       onEvents: (changed, events) => {
         const last = events.at(-1)
         if (last === undefined) return true
-        const found = last.kind === 'put' ? last.entry : undefined
-        this.#respond(() => {
-          sendReadResult(responder, this.#request, this.#reply, { entry: found, revision: changed, stalenessMs }, true)
-        })
+        // An event up to the read only proves that the key has changed. The read found it missing after that.
+        const current = changed > revision && last.kind === 'put' ? last.entry : undefined
+        const found = { entry: current, revision: Math.max(changed, revision), stalenessMs }
+        this.#respond(() => sendReadResult(responder, this.#request, this.#reply, found, true))
         return false
       },
       onProgress: (progress) => {

@@ -66,6 +66,10 @@ export function readVerdict(headers: ConditionHeaders, modRevision: number): Rea
   return ANY.test(noneMatch) || isIn(tagsOf('If-None-Match', noneMatch)) ? 'not-modified' : 'send'
 }
 
+/** Whether If-None-Match is present, and does not match an existing key with this revision. */
+export const hasOnlyOtherTags = ({ 'if-none-match': tags }: ConditionHeaders, modRevision: number): boolean =>
+  tags !== undefined && readVerdict({ 'if-none-match': tags }, modRevision) === 'send'
+
 /** Rejects malformed preconditions, whether or not the key exists. */
 export function checkReadConditions(headers: ConditionHeaders): void {
   const match = headers['if-match']
