@@ -123,7 +123,8 @@ export class RequestContext implements facade.NodeWithValues {
 
   write(command: ClientCommand, timeoutMs: number, callback: Done<CommandResult>): void {
     const done = this.#contained(callback)
-    if (this.#client.isFree && command.op !== 'auth') return this.#node.write(command, timeoutMs, done, this.#client)
+    if (this.#client.isFree && command.op !== 'auth')
+      return this.#node.write(command, timeoutMs, done, this.#client.author())
     // If the response that created the first administrator was lost, the client retries without a token. Return the
     // error that explains how to recover.
     if (command.op === 'auth' && command.isFirst && this.#client.hasAccounts) {
@@ -139,22 +140,20 @@ export class RequestContext implements facade.NodeWithValues {
       // under the old permissions.
       const showWhenPropagated: Done<CommandResult> = (outcome, timing) =>
         void this.#awaitPropagation().then(() => show(outcome, timing))
-      this.#node.write(
-        scopedToAccount(this.#client, command),
-        timeoutMs,
-        command.op === 'auth' ? showWhenPropagated : show,
-        this.#client,
-      )
+      const author = this.#client.author()
+      const respond = command.op === 'auth' ? showWhenPropagated : show
+      this.#node.write(scopedToAccount(author, command), timeoutMs, respond, author)
     })
   }
 
   /** A denial costs the holder its lease, so it must come from the current state. If in doubt, the lease is renewed. */
   #renew(command: LeaseKeepAliveCommand | LeaseClaimCommand, timeoutMs: number, done: Done<CommandResult>): void {
     const client = this.#client
+    const author = client.author()
     const findMissing = (): RequiredPermission | undefined =>
-      missingForRenewal(client, this.#services.coordination, command.lease)
+      missingForRenewal(client, author, this.#services.coordination, command.lease)
     const propose = (withinMs: number): void =>
-      this.#node.write(scopedToAccount(client, command), withinMs, done, client)
+      this.#node.write(scopedToAccount(author, command), withinMs, done, author)
     const suspected = findMissing()
     // In permissive mode, `passes` only counts the missing permission.
     if (suspected === undefined || client.passes([suspected])) return propose(timeoutMs)
@@ -185,14 +184,10 @@ export class RequestContext implements facade.NodeWithValues {
       },
     })
     this.#admit(required, timeoutMs, (rejection) => {
-      if (rejection !== undefined) finish(rejection)
-      else if (!isOver)
-        waiting = this.#services.locks.acquire(
-          scopedToAccount(this.#client, command),
-          timeoutMs,
-          finish,
-          this.#client.lasting(),
-        )
+      if (rejection !== undefined) return finish(rejection)
+      // The open request audits a later denial.
+      const author = this.#client.author('rejectionOf')
+      if (!isOver) waiting = this.#services.locks.acquire(scopedToAccount(author, command), timeoutMs, finish, author)
     })
     return {
       abandon: () => {

@@ -27,13 +27,15 @@ export interface AuthContext {
 /** A token, or the common name of a verified client certificate. */
 export type ClientCredentials = TokenCredentials | { readonly commonName: string }
 
-export class GuardedClient implements WriteAuthor {
+export class GuardedClient {
   readonly #context: AuthContext
   readonly #credentials: ClientCredentials | undefined
   readonly #caller: Caller | undefined
   readonly #missing: MissingPermissions
   /** The missing permissions that have already been counted for this request in permissive mode. */
   #counted: Set<string> | undefined
+  /** The account that the last check saw. Time advances, so `account` may be empty immediately afterwards. */
+  #checkedAccount = ''
 
   /** Create one instance per request. `missing` counts the requests that only permissive mode allows. */
   constructor(
@@ -78,12 +80,21 @@ export class GuardedClient implements WriteAuthor {
   }
 
   /**
-   * Returns a write author that keeps the current account even after the token expires, so that the client's lock queue
-   * entry can still be released.
+   * Returns the author of a write that has just been authorized. It keeps its account after the token expires. `check`
+   * authorizes the write again if that becomes necessary.
    */
-  lasting(): WriteAuthor {
-    const { account, connection } = this
-    return { account, connection, rejection: (command) => this.rejectionOf(requiredPermissions(command)) }
+  author(check: 'decide' | 'rejectionOf' = 'decide'): WriteAuthor {
+    const author = {
+      account: this.#checkedAccount || this.account,
+      connection: this.connection,
+      rejection: (command: ClientCommand): QuorateError | undefined => {
+        const rejection = this[check](requiredPermissions(command))
+        // This node may have learned of the token since.
+        author.account ||= this.#checkedAccount
+        return rejection
+      },
+    }
+    return author
   }
 
   report(): SelfReport {
@@ -124,11 +135,6 @@ export class GuardedClient implements WriteAuthor {
     return this.#context.auth.mode === 'enforce'
   }
 
-  /** Authorizes a queued write again after permissions have changed. */
-  rejection(command: ClientCommand): QuorateError | undefined {
-    return this.decide(requiredPermissions(command))
-  }
-
   /** Makes the final decision on a request. A denial is written to the audit log. */
   decide(required: readonly RequiredPermission[]): QuorateError | undefined {
     const rejection = this.rejectionOf(required)
@@ -156,8 +162,9 @@ export class GuardedClient implements WriteAuthor {
     // Account changes are checked in every mode. Otherwise anyone could create an administrator that outlives the
     // switch to `enforce`.
     const isOpen = auth.mode !== 'enforce' && (!this.hasAccounts || required.every(({ kind }) => kind !== 'accounts'))
-    if (isOpen) return undefined
     const { account } = this
+    this.#checkedAccount = account
+    if (isOpen) return undefined
     if (account === '') return this.#tokenId === undefined ? unauthenticated() : invalidToken()
     const permissions = auth.permissionsOf(account)
     const missing = required.find((permission) => !permissions.allows(permission))
@@ -167,7 +174,7 @@ export class GuardedClient implements WriteAuthor {
   protected count(required: readonly RequiredPermission[]): void {
     const { auth } = this.#context
     if (auth.mode !== 'permissive') return
-    const { account } = this
+    const account = this.#checkedAccount
     const permissions = auth.permissionsOf(account)
     const missing = account === '' ? [undefined] : required.filter((permission) => !permissions.allows(permission))
     this.#counted ??= new Set()

@@ -4,18 +4,20 @@ import type { LeaseId } from '../../api/commands.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { locking, onCluster, type RequiredPermission } from '../../api/required-permissions.ts'
 import type { CoordinationState } from '../../kv/index.ts'
+import type { WriteAuthor } from '../writes/pending-write.ts'
 import type { GuardedClient } from './guarded-client.ts'
 
 /** The lease of a lock or an election needs `lock` on it. Any other needs `write` on one of its keys, if it has any. */
 export function missingForRenewal(
   client: GuardedClient,
+  { account }: WriteAuthor,
   state: CoordinationState,
   id: LeaseId,
 ): RequiredPermission | undefined {
   if (client.isFree) return undefined
   const lease = state.leaseContents(id)
   if (lease === undefined) return undefined
-  if (lease.account !== client.account) {
+  if (lease.account !== account) {
     // Apply decides about a lease that is unowned or another account's, but it cannot report what it would reject.
     if (client.isEnforced || client.isAdmin) return undefined
     if (lease.account !== '') return onCluster('admin')

@@ -5,13 +5,14 @@ import { QuorateError } from '../../api/errors.ts'
 import { reading } from '../../api/required-permissions.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { Hasher64, hashToHex } from '../../lib/hash.ts'
+import type { WriteAuthor } from '../writes/pending-write.ts'
 import type { GuardedClient } from './guarded-client.ts'
 
 /**
  * Mixes the account into the fingerprint, so that another account cannot use the same Idempotency-Key to obtain the
  * stored result.
  */
-export function scopedToAccount<C extends ClientCommand>({ account }: GuardedClient, command: C): C {
+export function scopedToAccount<C extends ClientCommand>({ account }: WriteAuthor, command: C): C {
   const dedup: DedupId | undefined = 'dedup' in command ? command.dedup : undefined
   if (dedup?.kind !== 'key' || account === '') return command
   const fingerprint = hashToHex(new Hasher64().bytes(Buffer.from(`${account} ${dedup.fingerprint}`)).finish())
