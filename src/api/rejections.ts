@@ -38,7 +38,7 @@ export const REJECTIONS = {
   'range-too-large': row(
     5,
     'RANGE_TOO_LARGE',
-    'The range is too large: a command can change or scan 50,000 keys, and a transaction can scan 100,000. Split it with from and to; quorate del does so automatically.',
+    'The range is too large: a command can change or scan 50,000 keys, and a transaction can scan 100,000. Split it with from and to; quorate del --prefix does so automatically.',
   ),
   /** The token in the fence does not hold its lock. */
   fenced: row(6, 'PRECONDITION_FAILED', 'The token does not hold the lock or lead the election.'),

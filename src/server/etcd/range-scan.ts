@@ -1,6 +1,8 @@
 // Reads the entries of a range request from the node, page by page.
 import { callNode } from '../../api/call-node.ts'
+import type { KeyRange } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import { isInRange } from '../../api/ranges.ts'
 import type { ReservedStream } from '../budget/values.ts'
 import type { NodeListResult, ListedItem, ListRequest, NodeReadOptions } from '../../node/facade.ts'
 import { keyValue, rangeOf, linearizable, readOptions, type RpcContext } from './context.ts'
@@ -11,6 +13,9 @@ import { filtered, hasFilter } from './range-selection.ts'
 import type { Encodable } from './schema.ts'
 
 export type RangeReply = Encodable<RangeResponse>
+
+/** The keys in `skipped` are omitted, which requires a scan without `mayEncode`. */
+export type RangeScanRequest = RangeRequest & { readonly skipped?: readonly KeyRange[] }
 
 export const optionsOf = (context: RpcContext, request: RangeRequest): NodeReadOptions =>
   readOptions(context, request.serializable ? 'stale' : 'linearizable')
@@ -38,7 +43,7 @@ const bytesOfParts = ({ parts }: ScannedPage): number => parts.reduce((bytes, pa
 /** Reads the entries of a range in key order at one revision, applying the filters and the limit of a request. */
 export class RangeScanner {
   readonly #context: RpcContext
-  readonly #request: RangeRequest
+  readonly #request: RangeScanRequest
   readonly #stream: ReservedStream
   readonly #rewind: () => void
   readonly close: () => void
@@ -47,7 +52,7 @@ export class RangeScanner {
   #matched = 0
 
   /** The revision stays pinned until `close`, or until the call ends. Only with `mayEncode` can pages be bytes. */
-  static async open(context: RpcContext, request: RangeRequest, { mayEncode = false } = {}): Promise<RangeScanner> {
+  static async open(context: RpcContext, request: RangeScanRequest, { mayEncode = false } = {}): Promise<RangeScanner> {
     const options = optionsOf(context, request)
     const isCopied = mayEncode && request.limit <= 0 && !hasFilter(request)
     const listing = {
@@ -58,7 +63,7 @@ export class RangeScanner {
     return new RangeScanner(context, request, await callNode((done) => context.values.stream(listing, options, done)))
   }
 
-  private constructor(context: RpcContext, request: RangeRequest, stream: ReservedStream) {
+  private constructor(context: RpcContext, request: RangeScanRequest, stream: ReservedStream) {
     this.#context = context
     this.#request = request
     this.#stream = stream
@@ -131,6 +136,7 @@ export class RangeScanner {
         parts.push(item.bytes)
         encoded += item.count
       } else if (item.kind === 'entry') {
+        if (this.#request.skipped?.some((range) => isInRange(range, item.entry.key)) === true) continue
         const [last, entry] = [parts.at(-1), keyValue(item.entry, this.#request.keys_only)]
         if (Array.isArray(last)) last.push(entry)
         else parts.push([entry])

@@ -12,7 +12,7 @@ import type { NodeListResult, ListedItem, ListRequest, NodeReadResult, NodeReadO
 import { keyValue, MEMORY_WAIT_MS, timeLeft, type RpcContext } from './context.ts'
 import { KEPT_BYTES_MAX, KeptPages, sizeOf, type KeyValues } from './kept-pages.ts'
 import { SORT_TARGET, type KeyValue, type RangeRequest } from './messages.ts'
-import { count, listingOf, optionsOf, RangeScanner, type RangeReply } from './range-scan.ts'
+import { count, listingOf, optionsOf, RangeScanner, type RangeReply, type RangeScanRequest } from './range-scan.ts'
 import { hasFilter, inOrder, select } from './range-selection.ts'
 import { DeferredField, type Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
@@ -142,6 +142,10 @@ async function scannedRange(context: RpcContext, request: RangeRequest): Promise
     if (!isDeferred) scan.close()
   }
 }
+
+/** Reads entries for another message than a `RangeResponse`, so they must not be encoded in advance. */
+export const scannedEntries = async (context: RpcContext, request: RangeScanRequest): Promise<RangeReply['kvs']> =>
+  (await withCatchUp(request, (current) => scannedRange({ ...context, hasSeveralRanges: true }, current))).kvs
 
 /** Reads and sorts a range. With a limit, entries that can no longer be part of the result are dropped on the way. */
 async function sortedRange(context: RpcContext, request: RangeRequest): Promise<RangeReply> {

@@ -63,6 +63,18 @@ export class DeferredField<T> {
     this.encodedLength = encodedLength
     this.pages = pages
   }
+
+  /** Returns the same field, but `fail` replaces the error of a page that cannot be read. */
+  failingWith(fail: (error: unknown) => never): DeferredField<T> {
+    const { encodedLength, pages } = this
+    return new DeferredField(encodedLength, async function* () {
+      try {
+        yield* pages()
+      } catch (error) {
+        fail(error)
+      }
+    })
+  }
 }
 
 export const ZERO_ID = '0000000000000000'

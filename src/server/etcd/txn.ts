@@ -18,29 +18,32 @@ import { isEmptyRange } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { NodeListResult } from '../../node/facade.ts'
-import { keyValue, rangeOf, linearizable, timeLeft, write, type RpcContext } from './context.ts'
+import { keyValue, rangeOf, linearizable, MEMORY_WAIT_MS, timeLeft, write, type RpcContext } from './context.ts'
+import { KEPT_BYTES_MAX } from './kept-pages.ts'
 import {
+  RangeRequest,
   SORT_ORDER,
   type EtcdCompare,
   type DeleteRangeRequest,
   type DeleteRangeResponse,
   type KeyValue,
   type PutRequest,
-  type RangeRequest,
   type RequestOp,
   type ResponseOp,
   type TxnRequest,
   type TxnResponse,
 } from './messages.ts'
-import { range } from './range.ts'
+import { range, scannedEntries } from './range.ts'
 import { isInOrderOfKeys, select } from './range-selection.ts'
-import { ZERO_ID, type Encodable } from './schema.ts'
-import { CODE, ETCD, GrpcError, unsupported } from './status.ts'
+import { DeferredField, ZERO_ID, type Encodable } from './schema.ts'
+import { CODE, ETCD, GrpcError, knownStatus, unsupported } from './status.ts'
 import { keepingPut, putCommand } from './writes.ts'
 
 /** etcd's limit on the number of comparisons, and on the number of operations in each branch. */
 export const BRANCH_MAX = 128
 const KEYS_MAX = WIRE_LIMITS.pageEntriesMax
+/** Keeps a response below gRPC's limit, whose error would not say that the deletion was applied. */
+const PREVIOUS_BYTES_MAX = 2 ** 30
 
 type OperationResponse = Encodable<ResponseOp>
 
@@ -51,16 +54,22 @@ interface Step {
   readonly toResponse: (results: readonly TxnOperationResult[], revision: number, before: number) => OperationResponse
 }
 
-/** Information collected while a request is translated, before anything is written. */
+/** Information collected while a request and its results are translated. */
 interface Plan {
   /** Ranges whose entries must all fit into the response. */
-  readonly fullRanges: KeyRange[]
+  readonly fullRanges: { readonly range: KeyRange; readonly deletion?: DeleteRangeRequest }[]
+  /** Deletions with more previous values than a native transaction can return. They are read from the history. */
+  readonly largeDeletions: Set<DeleteRangeRequest>
+  /** The deletions that have removed keys, in order. */
+  readonly deleted: { readonly request: DeleteRangeRequest; readonly response: Encodable<DeleteRangeResponse> }[]
   /** Whether the cluster version supports the `find` and `revise` operations. */
   readonly isUpgraded: boolean
 }
 
 const planFor = ({ store }: RpcContext): Plan => ({
   fullRanges: [],
+  largeDeletions: new Set(),
+  deleted: [],
   isUpgraded: store.node.nodeInfo().clusterVersion >= OPERATIONS.find.since,
 })
 
@@ -71,13 +80,16 @@ export async function txn(context: RpcContext, request: TxnRequest): Promise<Enc
   const reads = isPlain ? success.flatMap((one) => one.request_range ?? []) : []
   if (isPlain && reads.length === success.length) return readOnly(context, reads)
   const plan = planFor(context)
-  const { command, toResponse } = compile(request, plan)
-  if (isReadOnlyTxn(command)) context.measured.markAsRead()
+  const compiled = compile(request, plan)
+  if (isReadOnlyTxn(compiled.command)) context.measured.markAsRead()
   await checkRangeSizes(context, plan)
+  const { command, toResponse } = plan.largeDeletions.size > 0 ? compile(request, plan) : compiled
   const result = await write(context, command, 'txn')
   const { revision } = result
   const before = hasChanges(result) ? revision - 1 : revision
-  return { ...toResponse(result, revision, before), header: context.store.header(revision) }
+  const response = toResponse(result, revision, before)
+  if (plan.largeDeletions.size > 0) await addPreviousValues(context, plan, before)
+  return { ...response, header: context.store.header(revision) }
 }
 
 export async function deleteRange(
@@ -85,12 +97,14 @@ export async function deleteRange(
   request: DeleteRangeRequest,
 ): Promise<Encodable<DeleteRangeResponse>> {
   const plan = planFor(context)
-  const { operations, toResponse } = deleteStep(request, plan)
+  const step = deleteStep(request, plan)
   await checkRangeSizes(context, plan)
+  const { operations, toResponse } = plan.largeDeletions.size > 0 ? deleteStep(request, plan) : step
   const alone = operations.length === 1 ? (operations[0] as DeleteCommand | DeleteRangeCommand) : undefined
   const command: TxnCommand = { op: 'txn', compares: [], success: operations, failure: [] }
   const result = await write(context, alone ?? command, 'txn', 'deleted')
   const response = toResponse(result.kind === 'txn' ? result.results : [result], result.revision, result.revision)
+  if (plan.largeDeletions.size > 0) await addPreviousValues(context, plan, result.revision - 1)
   return { ...response.response_delete_range, header: context.store.header(result.revision) }
 }
 
@@ -143,22 +157,54 @@ async function readSnapshot(
 }
 
 /**
- * A response can hold at most 1,000 keys of a range. Rejects a transaction that would exceed this, before it writes
- * anything.
+ * A native transaction returns at most 1,000 keys of a range. Before anything is written, this rejects larger reads,
+ * and finds the large deletions and reserves their memory. Counting a range also checks the permission to read it.
  */
-async function checkRangeSizes(context: RpcContext, { fullRanges }: Plan): Promise<void> {
-  for (const range of fullRanges) {
+async function checkRangeSizes(context: RpcContext, { fullRanges, largeDeletions }: Plan): Promise<void> {
+  for (const { range, deletion } of fullRanges) {
     const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
     const { count } = await callNode<NodeListResult>((done) => context.values.list(all, linearizable(context), done))
-    if (count > KEYS_MAX) {
-      const advice = 'Set a limit, or read the range in a separate request'
+    if (count <= KEYS_MAX) continue
+    if (deletion === undefined)
       throw new GrpcError(
         CODE.invalidArgument,
-        `A transaction can return at most ${KEYS_MAX} keys of a range. ${advice}.`,
+        `A transaction can return at most ${KEYS_MAX} keys of a range. Set a limit, or read the range in a separate request.`,
       )
-    }
+    largeDeletions.add(deletion)
+  }
+  if (largeDeletions.size > 0)
+    await callNode<undefined>((done) => context.memory.reserve(KEPT_BYTES_MAX, MEMORY_WAIT_MS, done))
+}
+
+/**
+ * Completes the responses of large deletions from the revision before the write. A transaction cannot put a key that it
+ * deletes, so only its earlier deletions can have changed such a range.
+ */
+async function addPreviousValues(context: RpcContext, plan: Plan, revision: number): Promise<void> {
+  // The scans keep at most this much, and reserve it page by page.
+  context.memory.release(KEPT_BYTES_MAX)
+  const ranges = plan.deleted.map(({ request }) => rangeOf(request.key, request.range_end))
+  const fail = (error: unknown): never => {
+    if (knownStatus(error) === undefined) context.store.report(error)
+    throw appliedButIncomplete()
+  }
+  let bytes = 0
+  for (const [at, { request, response }] of plan.deleted.entries()) {
+    if (!plan.largeDeletions.has(request)) continue
+    const read = { ...RangeRequest.empty, ...request, revision, serializable: true, skipped: ranges.slice(0, at) }
+    const entries = await scannedEntries(context, read).catch(fail)
+    if (entries instanceof DeferredField) bytes += entries.encodedLength
+    if (bytes > PREVIOUS_BYTES_MAX) throw appliedButIncomplete()
+    Object.assign(response, { prev_kvs: entries instanceof DeferredField ? entries.failingWith(fail) : entries })
   }
 }
+
+const appliedButIncomplete = (): GrpcError =>
+  new GrpcError(
+    // Some clients retry on UNKNOWN, but none retries on this code.
+    CODE.failedPrecondition,
+    `The transaction was applied, but a range in its response exceeds ${KEYS_MAX} keys. Read the range in a separate request.`,
+  )
 
 // ---------------------------------------------------------------------------------------------------------- operations
 
@@ -235,7 +281,7 @@ function findStep(request: RangeRequest, { fullRanges }: Plan): Step {
   const order = ORDERS[request.sort_target]
   if (order === undefined) throw ETCD.badSort()
   const isCut = limit > 0 && limit <= KEYS_MAX
-  if (!isCut) fullRanges.push(range)
+  if (!isCut) fullRanges.push({ range })
   const finding: TxnOperation = {
     op: 'find',
     range,
@@ -297,7 +343,7 @@ function rangeStep(request: RangeRequest, plan: Plan): Step {
       },
     }
   }
-  if (isRange) plan.fullRanges.push(keys)
+  if (isRange) plan.fullRanges.push({ range: keys })
   return {
     operations: [reading],
     toResponse: ([result], revision) => {
@@ -320,16 +366,12 @@ const found = (
 /** Returns the entries of a range that `checkRangeSizes` accepted. Throws if it has grown beyond the limit since. */
 function allEntriesOf(result: TxnOperationResult | undefined) {
   assert(result?.kind === 'range', 'expected a range result')
-  if (result.isMore)
-    throw new GrpcError(
-      // Some clients retry on UNKNOWN, but none retries on this code.
-      CODE.failedPrecondition,
-      `The transaction was applied, but a range in its response exceeds ${KEYS_MAX} keys. Read the range in a separate request.`,
-    )
+  if (result.isMore) throw appliedButIncomplete()
   return result.entries.map((entry) => keyValue(entry))
 }
 
-function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRangeRequest, { fullRanges }: Plan): Step {
+function deleteStep(request: DeleteRangeRequest, plan: Plan): Step {
+  const { key, range_end: end, prev_kv: wantsPrevious } = request
   if (key.length === 0) throw ETCD.keyMissing()
   const range = rangeOf(key, end)
   const deleting: TxnOperation =
@@ -343,11 +385,13 @@ function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRange
   ): OperationResponse => {
     assert(result?.kind === 'deleted', 'expected a delete result')
     const single = wantsPrevious && result.previous !== undefined ? [keyValue(result.previous)] : previous
-    return { response_delete_range: { header: { revision }, deleted: result.count, prev_kvs: single } }
+    const response = { header: { revision }, deleted: result.count, prev_kvs: single }
+    if (result.count > 0) plan.deleted.push({ request, response })
+    return { response_delete_range: response }
   }
-  if (end.length === 0 || !wantsPrevious || isEmptyRange(range))
+  if (end.length === 0 || !wantsPrevious || isEmptyRange(range) || plan.largeDeletions.has(request))
     return { operations: [deleting], toResponse: ([result], revision) => toResponse(result, revision, []) }
-  fullRanges.push(range)
+  plan.fullRanges.push({ range, deletion: request })
   const reading = { op: 'get', range, limit: KEYS_MAX, reverse: false, keysOnly: false, countOnly: false } as const
   return {
     operations: [reading, deleting],
