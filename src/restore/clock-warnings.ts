@@ -1,6 +1,6 @@
 // Detects that a clock was set back in the parts of an archive that a restore does not replay. The same time can then
 // denote several states.
-import { BackupError, isBackupDamage, isColdObject } from '../backup/format/errors.ts'
+import { BackupError, isUnreadableObject } from '../backup/format/errors.ts'
 import type { Preamble } from '../backup/format/preamble.ts'
 import type { Archive } from '../backup/schedule/archive.ts'
 import { timeOfEntry, timeText } from './recovery-target.ts'
@@ -57,6 +57,6 @@ async function stepBeforeBase(
 
 /** The restore does not need these segments, so they may be damaged, be in cold storage, or have another key. */
 function ignoreUnreadable(error: unknown): undefined {
-  if (error instanceof BackupError || isBackupDamage(error) || isColdObject(error)) return undefined
+  if (error instanceof BackupError || isUnreadableObject(error)) return undefined
   throw error
 }

@@ -57,3 +57,7 @@ const DAMAGE: ReadonlySet<string> = new Set(['DAMAGED', 'INCOMPLETE', 'NOT_A_BAC
 /** Whether an error means that a backup is damaged or missing, as opposed to an unavailable backend or a wrong key. */
 export const isBackupDamage = (error: unknown): error is ArchiveError | BackupError =>
   (error instanceof ArchiveError || error instanceof BackupError) && DAMAGE.has(error.code)
+
+/** Whether an error means that a restore could not read an object, although the backend is available. */
+export const isUnreadableObject = (error: unknown): error is ArchiveError | BackupError =>
+  isBackupDamage(error) || isColdObject(error)

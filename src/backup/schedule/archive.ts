@@ -1,7 +1,7 @@
 // Reads and writes the backups in one storage backend: base backups (full copies of the state) and the log segments
 // between them.
 import { createHash } from 'node:crypto'
-import { ArchiveError, isBackupDamage, isColdObject } from '../format/errors.ts'
+import { ArchiveError, isBackupDamage, isUnreadableObject } from '../format/errors.ts'
 import { keyIdOf } from '../format/cipher.ts'
 import { compressed, decompressed } from '../format/compression.ts'
 import {
@@ -145,7 +145,7 @@ export class Archive {
     const found = await Promise.all(
       listed.filter(isComplete).map((base) =>
         this.manifest(base.name).catch((error: unknown) => {
-          if (!isBackupDamage(error) && !isColdObject(error)) throw error
+          if (!isUnreadableObject(error)) throw error
           onSkipped(error, base)
           return undefined
         }),

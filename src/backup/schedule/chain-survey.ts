@@ -1,6 +1,6 @@
 // Checks that the newest state in an archive can be restored with the writer's key alone. It works mostly from
 // listings, because a day's log has thousands of segments. It therefore finds missing objects, but not corrupt ones.
-import { isBackupDamage } from '../format/errors.ts'
+import { isUnreadableObject } from '../format/errors.ts'
 import {
   chainFrom,
   gapAfter,
@@ -17,7 +17,7 @@ export interface ChainSurvey {
   readonly base: string
   /** Index of the last entry that follows it without a gap. */
   readonly end: number
-  /** Says what is missing or damaged, if anything. */
+  /** Says what is missing, damaged or in cold storage, if anything. */
   readonly defect: string | undefined
   /** Where another key, or none, was used. `log` takes precedence. */
   readonly otherKey: 'base' | 'log' | undefined
@@ -46,7 +46,7 @@ export class ChainSurveyor {
       const otherKey = await this.#findOtherKey(base, last === undefined ? [] : [last, ...overlapping(logs)])
       return { ...found, defect: gap && `log ${gapText(gap)}`, otherKey }
     } catch (error) {
-      if (!isBackupDamage(error)) throw error
+      if (!isUnreadableObject(error)) throw error
       return { ...found, defect: error.message, otherKey: undefined }
     }
   }

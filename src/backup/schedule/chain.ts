@@ -1,6 +1,6 @@
 // Finds and verifies the backup chain of a cluster: a base backup and the log after it. A drive can be unmounted or a
 // directory emptied at any time, so the chain is verified before each new log segment.
-import { isBackupDamage, isColdObject } from '../format/errors.ts'
+import { isColdObject, isUnreadableObject } from '../format/errors.ts'
 import { chainFrom, isComplete, type Archive, type BaseBackup, type VerifiedLogSegment } from './archive.ts'
 import { chunkName } from './names.ts'
 
@@ -26,7 +26,7 @@ export async function findChain(
   cluster: string,
   onDamage: (error: Error) => void,
 ): Promise<BackupChain> {
-  // The scheduler's survey has read the newest base backup, so only older ones can be in cold storage.
+  // Older base backups may be in cold storage on purpose, and the scheduler's survey reports the newest one.
   const bases = await archive.bases(cluster, (error) => (isColdObject(error) ? undefined : onDamage(error)))
   for (const base of bases.toReversed()) {
     try {
@@ -36,8 +36,7 @@ export async function findChain(
       const last = chainFrom(index, await archive.logs(cluster, index)).at(-1)
       return { base, log: last && { ...last, sha256: (await archive.readLog(last)).sha256 } }
     } catch (error) {
-      if (!isBackupDamage(error) && !isColdObject(error) && !KEY_MISMATCH.has((error as { code?: unknown }).code))
-        throw error
+      if (!isUnreadableObject(error) && !KEY_MISMATCH.has((error as { code?: unknown }).code)) throw error
       onDamage(error as Error)
     }
   }

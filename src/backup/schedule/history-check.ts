@@ -9,7 +9,7 @@
 import { equalBytes } from '../../lib/bytes.ts'
 import type { LogCopy, StateSummary } from '../../node/facade.ts'
 import type { LogEntry } from '../../raft/types.ts'
-import { BackupError, isBackupDamage, isColdObject } from '../format/errors.ts'
+import { BackupError, isUnreadableObject } from '../format/errors.ts'
 import { isComplete, type Archive } from './archive.ts'
 import { overlapping } from './chain-survey.ts'
 import type { LogSegmentName } from './names.ts'
@@ -148,6 +148,6 @@ const entryDiffers = (index: number): HistoryConflict => new HistoryConflict(`lo
 
 /** Damage, cold storage, another key and a newer format prove nothing. */
 function ifUnreadable(error: unknown): 'unknown' {
-  if (error instanceof BackupError || isBackupDamage(error) || isColdObject(error)) return 'unknown'
+  if (error instanceof BackupError || isUnreadableObject(error)) return 'unknown'
   throw error
 }

@@ -1,6 +1,6 @@
 // Writes scheduled backups: periodic base backups, and every entry of the log. Only one node writes them at a time;
 // that node is said to have the backup duty.
-import { isBackupDamage } from '../format/errors.ts'
+import { isUnreadableObject } from '../format/errors.ts'
 import { sleep } from '../../lib/timers.ts'
 import { messageOf } from '../../lib/errors.ts'
 import type { BackupStatus } from '../../api/json/status.ts'
@@ -371,7 +371,7 @@ export class BackupScheduler {
     try {
       await verifyChain(this.#archive, this.#chain, this.#verifications++)
     } catch (error) {
-      if (!isBackupDamage(error)) throw error
+      if (!isUnreadableObject(error)) throw error
       this.#reportGap(error.message)
       await this.#loadChain(cluster)
     }

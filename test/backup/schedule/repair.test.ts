@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { ArchiveError } from '../../../src/backup/format/errors.ts'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
 import { DirectoryBackend } from '../../../src/backup/schedule/directory-backend.ts'
 import { Prng } from '../../../src/lib/prng.ts'
@@ -109,6 +110,43 @@ const keyFlags = (...names) =>
     writeFileSync(file, KEYS[name])
     return ['--key-file', file]
   })
+
+const failingFor = (cold) => (backend) => {
+  const get = backend.get.bind(backend)
+  const error = Object.assign(new ArchiveError('PLACE_FAILED', 'it is archived'), { isCold: true })
+  backend.get = (name) => (cold.includes(join(name)) ? Promise.reject(error) : get(name))
+}
+
+describe('an object in cold storage', () => {
+  describe.each([/done$/, /\/0000$/, /base-.*\//, /log-/, /./])('%s', (pattern) => {
+    it.each([false, true])('causes one new base backup (takeover: %s)', async (takesOver) => {
+      const [site, cold] = [await Site.open(2), []]
+      await site.takeOver(undefined, failingFor(cold))
+      // In the second round, there is an older base backup that can be read.
+      for (const bases of [2, 3]) {
+        const older = new Set(cold.splice(0))
+        cold.push(...site.objects(pattern).filter((name) => !older.has(name)))
+        if (takesOver) await site.takeOver(undefined, failingFor(cold))
+        await site.timed.pass(SURVEY_MS)
+        await site.writeSegments(2)
+        expect(site.objects(/done$/)).toHaveLength(bases)
+        expect(site.timed.scheduler.reached).toMatchObject({ isFailing: false, logAtMs: expect.any(Number) })
+      }
+      expect(await site.restore()).toEqual(site.content)
+    })
+  })
+
+  it('is replaced less and less often', async () => {
+    const [site, cold] = [await Site.open(0), []]
+    await site.takeOver(undefined, failingFor(cold))
+    for (let minute = 0; minute < 20; minute++) {
+      cold.push(...site.objects())
+      await site.timed.pass(MINUTE_MS)
+    }
+    // The first one, and those after 0, 1, 3, 7 and 15 minutes.
+    expect(site.objects(/done$/)).toHaveLength(6)
+  })
+})
 
 describe('a lost object', () => {
   it.each([
