@@ -122,7 +122,6 @@ it.each([
   'get --prefix a --count --limit=1',
   'get --prefix a --count --meta',
   'get --from a --meta',
-  'get a --ca=ca.pem',
   'del a --batches',
   'export --key64',
   'import a --key64',
@@ -170,6 +169,8 @@ it('never warns about correct use, defaults or variables', async () => {
     'revert a/ --to 1h --dry-run --yes --note why',
     'elect a --observe',
     'get a --ca ca.pem --endpoints https://a',
+    // Other members may advertise https:// URLs.
+    'get a --ca ca.pem --cert a.pem --key a.key --endpoints http://a',
     'backup s3://a --backup-region a',
     'serve --backup-to s3://a --backup-region a --backup-keep 1d',
     `${RESTORE} DATA --dead n1 --accept-loss --accept-distrusted`,

@@ -106,11 +106,6 @@ const MODES: readonly CommandMode[] = [
     isChosen: ({ backupTo }, place) => !isBucket(place ?? String(backupTo)),
     ignores: '--backup-region --backup-endpoint',
   },
-  {
-    text: 'on http:// endpoints',
-    isChosen: ({ endpoints }) => !String(endpoints).includes('https://'),
-    ignores: '--ca --cert --key',
-  },
 ]
 
 /** Returns one warning for each typed flag that has no effect. */
