@@ -86,10 +86,29 @@ describe.each(['UTC', 'Asia/Tokyo', 'Asia/Kolkata', 'America/Los_Angeles'])('in 
     expect(parsePointInTime(text, now).moment).toEqual(new Date(2026, 2, 1, 9, 30))
   })
 
+  it('accepts a year of two or four digits with every time and zone', () => {
+    const joined = ['03-Jan-Y', 'Jan-03-Y', '3/Jan/Y', '3.Jan.Y', '03JanY', 'Sun 1/3/Y']
+    const times = { '': 0, ' 13:05': 47_100_000, ' 1:05:07 PM': 47_107_000, ' 13:5:7.123': 47_107_123 }
+    const zones = { Z: 0, GMT: 0, '+0000 UTC': 0, '+00:00 Z': 0, '+00 UTC': 0, '+0545 +0545': 345, 'UTC -0300': -180 }
+    for (const year of ['07', '24', '25', '27', '32', '2027'])
+      for (const day of [...joined, 'Sun, 3 Jan Y', 'January 3, Y'])
+        for (const [time, ms] of Object.entries(times))
+          for (const [offset, minutes] of Object.entries(zones)) {
+            if (time === '' && offset.startsWith('+')) continue
+            const text = `${day.replace('Y', year)}${time} ${offset}`
+            const mayBeHour = time === '' && !joined.includes(day) && Number(year) <= 24
+            const expected = mayBeHour ? undefined : Date.UTC(2000 + (Number(year) % 100), 0, 3) + ms - minutes * 60_000
+            const found = [parseTimestamp(text), parsePointInTime(text, new Date('2040'))?.moment.valueOf()]
+            expect(found, text).toEqual([expected, expected])
+          }
+  })
+
   it('no command guesses a year', () => {
     const texts = ['Jan 2', '2 January', 'Fri Jan 2', 'Fri, 02 Jan', 'Fri 1/2', 'Fri'].flatMap((day) =>
       ['', ' 14', ' 1433', ' 14:33', ' 14:33:20.2001', ' 2:33 PM'].flatMap((time) =>
-        ['UTC', 'Z', 'GMT+0100', '+0900', '-05:00'].map((offset) => `${day}${time} ${offset}`),
+        ['UTC', 'Z', 'GMT+0100', '+0900', '-05:00', '+0000 UTC', '+2000 UTC'].map(
+          (offset) => `${day}${time} ${offset}`,
+        ),
       ),
     )
     for (const text of [...texts, 'jan 2 1433', '123456', '201411', '12340506'])

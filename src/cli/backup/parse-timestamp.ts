@@ -8,9 +8,13 @@ const TIMESTAMP = new RegExp(`^${DATE}${CLOCK}\\s*${ZONE}$`, 'i')
 /** The formats of HTTP headers, `date -u` and `git log`. The month is a name, so it cannot be confused with the day. */
 const WITH_ZONE = /[a-z]{3}.*\d.*(?:\bz|\butc|\bgmt|[+-]\d\d:?\d\d)(?:\s+\d{4})?$/i
 
-const TIME_OF_DAY = /\d\d?:\d\d(?::\d\d(?:\.\d+)?)?/
-/** The last zone in such a text. An offset follows a space, a name or a time, unlike the year in `Jan-02-2027`. */
-const LAST_ZONE = /(?:\b(?:z|utc|gmt)|(?<=\s|utc|gmt|[ap]m|[:.]\d+)[+-]\d\d:?\d\d)(?=(?:\s+\d{4})?$)/i
+const TIME_OF_DAY = /\d+(?::\d+)+(?:\.\d+)?/
+/** An offset follows a space, a name or a time, unlike the year in `Jan-02-2027`. */
+const OFFSET_SIGN = String.raw`(?<=\s|utc|gmt|[ap]m|[:.]\d+)[+-]`
+const LAST_ZONE = new RegExp(String.raw`(?:\b(?:z|utc|gmt)|${OFFSET_SIGN}\d\d:?\d\d)(?=(?:\s+\d{4})?$)`, 'i')
+const OFFSETS = new RegExp(String.raw`${OFFSET_SIGN}[\d:]+`, 'gi')
+/** A date such as `03-Jan-14`, whose last number cannot be an hour. */
+const JOINED_DATE = /\w([-/.])\w+\1\d|\d[a-z]{3,}\d/i
 
 /** A smaller number in the place of a year is probably a time or a revision. */
 export const YEAR_MIN = 1970
@@ -53,11 +57,13 @@ function parseWithNames(text: string): number | undefined {
   return offsetMs === undefined || Number.isNaN(ms) || !hasYear(rest) ? undefined : ms - offsetMs
 }
 
-/** `Date.parse` would assume 2001. A year of two digits counts only next to a time, because it could be the hour. */
+/** `Date.parse` would assume 2001. A year of two digits counts only if it cannot be the hour. */
 function hasYear(text: string): boolean {
-  const numbers = text.replace(TIME_OF_DAY, ' ').match(/\d+/g) ?? []
+  const local = text.replaceAll(OFFSETS, ' ')
+  const numbers = local.replace(TIME_OF_DAY, ' ').match(/\d+/g) ?? []
   const long = numbers.find(({ length }) => length > 2)
   if (long !== undefined) return Number(long) >= YEAR_MIN
   const hasMonthName = /jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec/i.test(text)
-  return TIME_OF_DAY.test(text) && numbers.length === (hasMonthName ? 2 : 3)
+  const mayEndInHour = !TIME_OF_DAY.test(local) && !JOINED_DATE.test(local) && Number(numbers.at(-1)) <= 24
+  return !mayEndInHour && numbers.length === (hasMonthName ? 2 : 3)
 }
