@@ -488,6 +488,20 @@ test('--nested names the strings that it quotes, without their values', async ()
   expect((await imported(JSON.stringify(numbered(60, '1')), '--nested')).stderr).toContain('p/k49 and 10 more.')
 })
 
+test.each([
+  [[], 0, 'p/changed, p/added'],
+  [['--if-absent'], 0, 'p/added'],
+  [['--prune', 'p/'], 0, 'p/changed, p/added'],
+  [['--prune', 'p/'], 131, 'p/changed, p/added'],
+])('--nested with %j and %i other keys names only the quoted strings that it writes', async (flags, others, names) => {
+  await fill({ 'p/same': '"1"', 'p/changed': '"1"' })
+  const text = JSON.stringify({ same: '1', changed: '2', added: 'true', ...numbered(others, 'plain') })
+  const named = async (...more) =>
+    /in quotes: (.*?)\./.exec((await imported(text, ...NESTED, ...flags, ...more)).stderr)?.[1]
+  expect([await named('--dry-run'), await named()]).toEqual([names, names])
+  expect([await named('--dry-run'), await named()]).toEqual([undefined, undefined])
+})
+
 test('--nested keeps the digits of numbers, and stores ordinary strings without quotes', async () => {
   await imported('{"p":{"id":12345678901234567890,"list":[ 1.10,\r\n{"a": 1e3} ],"host":"a b"}}', '--nested')
   expect(await content()).toEqual({ 'p/id': '12345678901234567890', 'p/list': '[1.10,{"a":1e3}]', 'p/host': 'a b' })

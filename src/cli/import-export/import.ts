@@ -6,12 +6,12 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { TRANSFER_TIMEOUT_MS, type KeyOptions, type NoteCommandOptions } from '../shared/data-options.ts'
 import { ImportDiff } from './import-diff.ts'
-import { InputError, type ImportedEntry, type InputEnd, type InputFormat } from './import-entry.ts'
+import { InputError, type Flattening, type ImportedEntry, type InputEnd, type InputFormat } from './import-entry.ts'
 import { OverlapFinder } from './import-overlap.ts'
 import { ImportPruner } from './import-prune.ts'
 import { ImportSource } from './import-source.ts'
 import { effectsOf, ImportWriter, type ImportSkipReason, type WriteRules } from './import-writer.ts'
-import { nestedWarnings } from './nested-warnings.ts'
+import { quotingWarning, splittingWarning } from './nested-warnings.ts'
 import type { PruneResult } from './prune-result.ts'
 import {
   CommandFailure,
@@ -65,7 +65,10 @@ async function run(
   const client = openClient(options, { endpoints, expected, sessions: true })
   const diff = options.diff && new ImportDiff()
   const pruner = pruned === undefined ? undefined : new ImportPruner(io, client, rules, pruned, diff)
+  const nestedKeys = new Set<KeyString>()
+  let nested: Flattening | undefined
   const writer = new ImportWriter(client, rules, (item) => {
+    if (options.nested === true) nestedKeys.add(item.name)
     pruner?.result.written.set(item.name, effectsOf(item, item.before))
     diff?.add(item.name, item.before, item.entry)
   })
@@ -76,13 +79,19 @@ async function run(
       overlap.add(entries, rules.prefix?.from)
       return selects === undefined ? entries : entries.filter(selects)
     })
-    const nested = flattening === undefined ? [] : await nestedWarnings(client, rules, flattening, pruned)
-    for (const text of [warning, overlap.warning, ...nested]) if (text !== undefined) await warn(io, options, text)
+    nested = flattening
+    const splitting = nested && (await splittingWarning(client, rules, nested, pruned))
+    for (const text of [warning, overlap.warning, splitting]) if (text !== undefined) await warn(io, options, text)
     return incompleteness && `${source.name} ${incompleteness}`
+  }
+  const warnOfQuoting = async (): Promise<void> => {
+    const text = nested && quotingWarning(rules, nested, pruner?.result.written ?? nestedKeys)
+    if (text !== undefined) await warn(io, options, text)
   }
   try {
     if (pruner === undefined) {
       const lack = await writeInput(await source.check(options.incomplete === true))
+      await warnOfQuoting()
       return await report(io, writer, diff, options, lack)
     }
     await pruner.run(source, async (total, selects) => {
@@ -90,6 +99,7 @@ async function run(
       await writeInput(total, selects)
       pruner.result.equal += writer.equal
     })
+    await warnOfQuoting()
     return await reportPruned(io, pruner.result, diff, options)
   } catch (error) {
     await writer.settled()

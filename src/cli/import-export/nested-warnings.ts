@@ -12,37 +12,39 @@ import { shownKey, storedName, type WriteRules } from './import-writer.ts'
 const NAMES_MAX = 50
 const CONCURRENT_READS = 100
 
+/** Names the quoted strings among the `written` keys. */
+export function quotingWarning(
+  rules: WriteRules,
+  { quoted }: Flattening,
+  written: Pick<ReadonlySet<KeyString>, 'has'>,
+): string | undefined {
+  const names = quoted.map((path) => nameOf(path, rules)).filter((name) => written.has(name))
+  if (names.length === 0) return undefined
+  return `these strings are stored as JSON, in quotes: ${listed(names.map(shownKey), ', ')}. Settings remove the quotes, but other readers see them`
+}
+
 /** Call it before `--prune` deletes the stored objects. It ignores the keys outside `pruned`. */
-export async function nestedWarnings(
+export async function splittingWarning(
   client: Client,
   rules: WriteRules,
-  { quoted, split }: Flattening,
+  { split }: Flattening,
   pruned: KeyString = '',
-): Promise<string[]> {
-  const withNames = (paths: readonly string[]): { path: string; name: KeyString }[] =>
-    paths.flatMap((path) => {
-      const name = storedName(keyFromBytes(Buffer.from(path)), rules.prefix) ?? ''
-      return name !== '' && name.length <= WIRE_LIMITS.keyBytesMax && name.startsWith(pruned) ? [{ path, name }] : []
-    })
-  const warnings: string[] = []
-  const strings = withNames(quoted).map(({ name }) => shownKey(name))
-  if (strings.length > 0)
-    warnings.push(
-      `these strings are stored as JSON, in quotes: ${listed(strings, ', ')}. Settings remove the quotes, but other readers see them`,
-    )
-  const objects = withNames(split)
+): Promise<string | undefined> {
+  const objects = split
+    .map((path) => ({ path, name: nameOf(path, rules) }))
+    .filter(({ name }) => name !== '' && name.length <= WIRE_LIMITS.keyBytesMax && name.startsWith(pruned))
   const flags: string[] = []
   for (let at = 0; at < objects.length; at += CONCURRENT_READS) {
     const batch = objects.slice(at, at + CONCURRENT_READS)
     const found = await Promise.all(batch.map(({ name }) => holdsObject(client, name, rules)))
     flags.push(...batch.filter((_, nth) => found[nth]).map(({ path }) => `--keep-object ${shellQuote(path)}`))
   }
-  if (flags.length > 0)
-    warnings.push(
-      `this import splits JSON objects that were stored in one key each. A setting that takes a whole object ignores the keys below it; for such settings, pass ${listed(flags, ' ')}`,
-    )
-  return warnings
+  if (flags.length === 0) return undefined
+  return `this import splits JSON objects that were stored in one key each. A setting that takes a whole object ignores the keys below it; for such settings, pass ${listed(flags, ' ')}`
 }
+
+const nameOf = (path: string, { prefix }: WriteRules): KeyString =>
+  storedName(keyFromBytes(Buffer.from(path)), prefix) ?? ''
 
 async function holdsObject(client: Client, name: KeyString, { timeoutMs, signal }: WriteRules): Promise<boolean> {
   try {
