@@ -1,6 +1,6 @@
 // Encodes single-key reads in a batch (../FORMAT.md). Reads are not commands and never reach the log: inside a command
 // group, their operation number is rejected as unknown.
-import { DecodeError, PACKED_BYTES, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
+import { DecodeError, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
 import { checkKey } from './command-fields.ts'
 import type { KeyEntry } from '../command-results.ts'
 import * as e from './primitives.ts'
@@ -92,7 +92,7 @@ export function decodeReadResponse(reader: ByteReader): BatchReadResponse {
   const flags = decodeFlags(reader, IS_FOUND | HAS_STALENESS | HAS_TTL | HAS_METADATA)
   const revision = reader.varint()
   const stalenessMs = (flags & HAS_STALENESS) === 0 ? undefined : reader.varint()
-  const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFields(reader, decodeValue(reader))
+  const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFields(reader)
   if ((flags & HAS_METADATA) !== 0) {
     if (entry === undefined) throw new DecodeError(`change metadata without an entry, before offset ${reader.offset}`)
     Object.assign(entry, { origin: e.decodeMetadata(reader) })
@@ -101,10 +101,4 @@ export function decodeReadResponse(reader: ByteReader): BatchReadResponse {
   if (entry === undefined || entry.lease === '')
     throw new DecodeError(`a time to live without a lease, before offset ${reader.offset}`)
   return { kind: 'read', revision, stalenessMs, entry, ttlMs: reader.varint() }
-}
-
-/** A large value is often the whole response, and then needs no copy. */
-function decodeValue(reader: ByteReader): Buffer {
-  const length = reader.varint()
-  return length > PACKED_BYTES ? reader.bytes(length) : reader.packed(length)
 }

@@ -100,7 +100,7 @@ export const pageFormat: EntryFormat = (entry, target, _view, start) => {
 const putSpan = (source: Buffer, span: ByteSpan, target: Buffer, at: number): number =>
   copySpan(source, span, target, writeVarint(target, at, span.end - span.at))
 
-/** Only tiny values are views of `bytes`. */
+/** The values are views of `bytes`. */
 export function decodePage(bytes: Uint8Array): BinaryPage<PageEntry> {
   const reader = new ByteReader(bytes)
   const version = reader.uint8()
@@ -123,7 +123,7 @@ function decodePageEntry(reader: ByteReader, keysOnly: boolean): PageEntry {
     createRevision: reader.varint(),
     modRevision: reader.varint(),
     version: reader.varint(),
-    value: keysOnly ? EMPTY_BYTES : reader.packed(reader.varint()),
+    value: keysOnly ? EMPTY_BYTES : e.decodeBytes(reader),
     contentType: (flags & HAS_CONTENT_TYPE) === 0 ? '' : e.decodeContentType(reader),
     lease: (flags & HAS_LEASE) === 0 ? '' : e.decodeLease(reader),
     ttlMs: (flags & HAS_TTL) === 0 ? undefined : reader.varint(),

@@ -186,7 +186,8 @@ export function encodeEntryFields(writer: ByteWriter, entry: Omit<KeyEntry, 'key
   encodeMaybeLease(writer, entry.lease)
 }
 
-export function decodeEntryFields(reader: ByteReader, value: Buffer = decodeBytes(reader)): Omit<KeyEntry, 'key'> {
+export function decodeEntryFields(reader: ByteReader): Omit<KeyEntry, 'key'> {
+  const value = decodeBytes(reader)
   const contentType = reader.latin1(reader.uint8())
   const [createRevision, modRevision] = [reader.varint(), reader.varint()]
   return { value, contentType, createRevision, modRevision, version: reader.varint(), lease: decodeMaybeLease(reader) }

@@ -1,5 +1,5 @@
 // Leader elections. Candidates wait in a queue; the first one is the leader and publishes a value to observers.
-import { ownBytes } from '../../lib/bytes.ts'
+import { asBuffer, ownBytes } from '../../lib/bytes.ts'
 import { valueBytes } from '../options/commands.ts'
 import type { ClientCore } from '../core.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
@@ -75,7 +75,7 @@ export class Election {
     checkOptions(options, ALLOWED.observe)
     const subject = `the observer of the election ${JSON.stringify(keyText(this.name))}`
     const supervisor = new Supervisor(this.#core, { ...options, name: 'observe', subject })
-    let last: Leader | undefined
+    let last: string | undefined
     let hasYielded = false
     let highest = 0
     const store = new CursorStore()
@@ -94,10 +94,12 @@ export class Election {
         const next = leader === null ? undefined : leaderOf(leader)
         // After a reconnect, the new node may lag behind the previous one.
         if (next !== undefined && next.token < highest) continue
-        if (hasYielded && !isReplaced && isSame(next, last)) continue
+        // The application may change or transfer the value, so the comparison uses a copy.
+        const identity = next && `${next.token}/${asBuffer(next.value).toString('latin1')}`
+        if (hasYielded && !isReplaced && identity === last) continue
         isReplaced = false
         highest = Math.max(highest, next?.token ?? 0)
-        last = next
+        last = identity
         hasYielded = true
         yield next
       }
@@ -106,9 +108,4 @@ export class Election {
     const whileOpening = options.waitForCluster === true ? retryTransient : retryUntilTimeout
     yield* supervisor.stream(attempt, (failure) => (hasYielded ? retryTransient : whileOpening)(failure))
   }
-}
-
-function isSame(a: Leader | undefined, b: Leader | undefined): boolean {
-  if (a === undefined || b === undefined) return a === b
-  return a.token === b.token && Buffer.compare(a.value, b.value) === 0
 }

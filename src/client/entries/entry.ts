@@ -3,7 +3,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import { keyOfString, keyText, ownKey, type Key } from './keys.ts'
 import { OMITTED_VALUE } from './placeholders.ts'
 import { isBranded } from '../../lib/brand.ts'
-import { asBuffer, ownBytes, PACKED_BYTES } from '../../lib/bytes.ts'
+import { asBuffer, ownCopy } from '../../lib/bytes.ts'
 
 /** The argument of the `Entry` constructor: the properties of an entry, except `keyText`. @opaque */
 export interface EntryFacts {
@@ -20,10 +20,13 @@ export interface EntryFacts {
   readonly note?: string | undefined
 }
 
-/** Applications keep entries for long. A test double in JavaScript may have any value. */
+/**
+ * Applications keep values, view them as typed arrays and transfer them to workers. Even bytes that fill their buffer
+ * are copied, because it may belong to an embedded node or a pending write. A test double may have any value.
+ */
 function ownValue(value: Uint8Array): Uint8Array {
   if (value === OMITTED_VALUE || !ArrayBuffer.isView(value)) return value
-  return ownBytes(asBuffer(value), PACKED_BYTES)
+  return ownCopy(asBuffer(value))
 }
 
 /** A key and its value at the time of the read. */
@@ -43,7 +46,7 @@ export class Entry implements EntryFacts {
   readonly key: Key
   /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
   readonly keyText: string
-  /** The raw bytes, in a `Buffer`. Decode them with `text()` or `json()`. */
+  /** The raw bytes, in a `Buffer` with its own memory. Decode them with `text()` or `json()`. */
   readonly value: Uint8Array
   /** The media type set by the write. Default: `application/octet-stream`. */
   readonly contentType: string

@@ -6,11 +6,15 @@ import { warnOfMisuse } from '../errors/misuse.ts'
 let wasJustDecoded = false
 
 /** The value of every entry that was read with `keysOnly`. */
-export const OMITTED_VALUE: Buffer = Object.defineProperty(Buffer.alloc(0), 'toString', {
-  value(): string {
-    if (!wasJustDecoded) microtask(() => (wasJustDecoded = false))
-    wasJustDecoded = true
-    return ''
+export const OMITTED_VALUE: Buffer = Object.defineProperties(Buffer.alloc(0), {
+  // Transferring the real buffer to a worker would detach it for all of these entries.
+  buffer: { get: () => new ArrayBuffer(0) },
+  toString: {
+    value(): string {
+      if (!wasJustDecoded) microtask(() => (wasJustDecoded = false))
+      wasJustDecoded = true
+      return ''
+    },
   },
 })
 
