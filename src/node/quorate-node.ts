@@ -392,7 +392,8 @@ export class QuorateNode implements facade.NodeOperations {
     await this.#services.abort()
     // Close every part even if one fails, because they hold files and sockets.
     const failures: unknown[] = []
-    for (const part of [transport, states.current, log]) {
+    const repair = this.#hasFailed ? [] : [this.#cluster.integrity.fileRepair]
+    for (const part of [transport, ...repair, states.current, log]) {
       await part.close().catch((error: unknown) => void failures.push(error))
     }
     if (failures.length > 0) throw failures[0]

@@ -1,5 +1,6 @@
 // A member whose state works but cannot be copied rewrites it, without any help from the others.
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { deferred } from '../../src/lib/deferred.ts'
 import { FileRepair } from '../../src/node/integrity/file-repair.ts'
 import { silent as logger } from '../storage/support.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -36,6 +37,26 @@ it('a member without room keeps serving, says why, and is repaired soon after it
   cluster.disk('n1').freeBytes = 1e12
   await cluster.advance(12_000)
   expect(cluster.node('n1').faults()).toEqual([])
+})
+
+it('a shutdown first repairs the files', async () => {
+  const cluster = await damagedCluster(1)
+  await cluster.stop('n1')
+  expect(await cluster.disk('n1').store.list()).not.toContain(1)
+})
+
+it('a shutdown waits for a repair in progress, tries once more, and fails if the damage remains', async () => {
+  const first = deferred()
+  const rewrite = vi.fn().mockReturnValueOnce(first.promise).mockRejectedValue(new Error('second'))
+  const states = { current: { damage: 'damage', stats: () => ({ dbBytes: 0 }) }, rewrite }
+  const diskSpace = { freeBytes: async () => 1 }
+  const repair = new FileRepair({ states, clock: { now: () => 0 }, logger, diskSpace, reserveBytes: 0 })
+  repair.sweep()
+  const closing = repair.close()
+  await new Promise((resolve) => setImmediate(resolve))
+  expect(rewrite).toHaveBeenCalledOnce()
+  first.reject(new Error('first'))
+  await expect(closing).rejects.toThrow(/may not start again.*second/)
 })
 
 it.each(['fail', 'do not help'])('rewrites that %s are spaced out, until the files stay intact', async (outcome) => {

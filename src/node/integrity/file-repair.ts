@@ -17,6 +17,7 @@ export class FileRepair {
   #nextMs = 0
   #pauseMs = PAUSE_MS.min
   #error: string | undefined
+  #running: Promise<void> | undefined
 
   constructor(parts: FileRepairParts) {
     this.#parts = parts
@@ -33,7 +34,15 @@ export class FileRepair {
     const { states, clock } = this.#parts
     const { damage } = states.current
     if (damage === undefined) this.#error = undefined
-    else if (clock.now() >= this.#nextMs) void this.#attempt(damage)
+    else if (clock.now() >= this.#nextMs) this.#running = this.#attempt(damage)
+  }
+
+  /** Completes a repair before the state is closed, which would lose what only its memory has. */
+  async close(): Promise<void> {
+    await this.#running
+    const { damage } = this.#parts.states.current
+    if (damage !== undefined) await this.#attempt(damage)
+    if (this.fault !== undefined) throw new Error(`this node may not start again: ${this.fault}`)
   }
 
   async #attempt(damage: string): Promise<void> {
@@ -49,7 +58,7 @@ export class FileRepair {
       logger.info({}, 'repaired the files of the state')
     } catch (error) {
       this.#error = messageOf(error)
-      logger.warn({ damage, error: this.#error, retryMs: this.#pauseMs }, 'failed to repair the files of the state')
+      logger.warn({ damage, error: this.#error }, 'failed to repair the files of the state')
     }
     this.#nextMs = clock.now() + this.#pauseMs
   }
