@@ -520,7 +520,7 @@ export class BackupScheduler {
     const reason = messageOf(error)
     this.#logger.warn(
       { place: this.#archive.backend.name, baseAgeMs, logAgeMs },
-      `the scheduled backup failed: ${reason}. Retrying in ${RETRY_DELAY_MS / 1_000} s`,
+      `the scheduled backup failed: ${reason.replace(/\.$/, '')}. Retrying in ${RETRY_DELAY_MS / 1_000} s`,
     )
   }
 }

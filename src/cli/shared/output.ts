@@ -78,7 +78,7 @@ const HINTS: Hints = {
   CONNECTION_LOST: NO_NODE,
   NO_LEADER: NO_MAJORITY,
   INTERNAL: "the node's log has the cause, and quorate doctor may name it too",
-  NOT_READY: 'the node is starting or behind; quorate doctor shows why',
+  NOT_READY: 'the node is starting, behind or being repaired; quorate doctor shows why',
   TIMEOUT: LATER,
   OVERLOADED: LATER,
   UNEXPECTED_ANSWER: '--endpoints must be the HTTP ports of Quorate nodes, not their peer ports or other services',

@@ -92,6 +92,7 @@ export class Transaction {
    * Reads a key at the store revision of the transaction's first read. Resolves with undefined if the key does not
    * exist. After a `put` of the key in this transaction, the entry has the uncommitted value, and its `revision` is 0.
    * Reads that start together, as in `Promise.all`, share one request.
+   * Each call for a key returns the same entry, so copy its value before you change or transfer it.
    */
   async get(key: Key): Promise<Entry | undefined> {
     const name = keyString(key)

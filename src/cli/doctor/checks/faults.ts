@@ -23,7 +23,7 @@ function findingOf(name: string, { kind, reason }: MemberFault): Finding {
       return problem(
         `the state of ${name} is damaged, so it cannot be backed up or copied to new members, and may not survive a restart`,
         reason,
-        `do not restart ${name}: it rewrites its files automatically, which needs free disk space for a second state. If that keeps failing, save the keys with quorate export --output FILE. Then, only if the other voters are healthy, run quorate member distrust ${name}`,
+        `do not restart ${name}: it rewrites its files automatically, which needs free disk space for a second state. If that keeps failing, save the keys with quorate export --output FILE. Then import them into a new cluster, or, if this one has other healthy voters, run quorate member distrust ${name}`,
       )
     default:
       return problem(`${name} reports the fault ${String(kind)}`, reason, 'check the log of this node')
