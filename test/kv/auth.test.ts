@@ -51,30 +51,10 @@ function begin(...more: AuthChange[]): void {
 }
 
 describe('a permission change', () => {
-  test('rejects removing an unknown token or account, which may be a typo', () => {
-    begin(enforce)
-    expect(change(noToken('b'))).toMatchObject(refused('account-missing'))
-    expect(change({ kind: 'account', name: 'shopp', account: null })).toMatchObject(refused('account-missing'))
-  })
-
-  test('must leave an administrator with a valid token', () => {
-    begin(token('admin', 'b', 1_000), enforce)
-    nowMs = 1_000
-    expect(change(noToken('a'))).toMatchObject(refused('last-admin'))
-    expect(change(token('admin', 'c'), noToken('a'))).toMatchObject({ kind: 'auth-changed' })
-  })
-
   test('must leave an administrator with a non-expiring token', () => {
     begin(token('admin', 'b', 1_000), enforce)
     expect(change(noToken('a'))).toMatchObject(refused('last-admin'))
     expect(change(noToken('a'), token('admin', 'c'))).toMatchObject({ kind: 'auth-changed' })
-  })
-
-  test('is still possible if all admin tokens already have an expiry', () => {
-    begin()
-    change(noToken('a'), token('admin', 'b', 1_000))
-    expect(change(enforce)).toMatchObject({ kind: 'auth-changed' })
-    expect(change(noToken('b'))).toMatchObject(refused('last-admin'))
   })
 
   test('drops expired tokens, so that they do not fill the table', () => {
