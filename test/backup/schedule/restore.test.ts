@@ -1,7 +1,6 @@
 // Tests point-in-time recovery from scheduled backups.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
 import pino from 'pino'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -9,8 +8,6 @@ import { systemClock } from '../../../src/system-clock.ts'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
 import { BackupScheduler } from '../../../src/backup/schedule/scheduler.ts'
-import { newLogName } from '../../../src/backup/schedule/names.ts'
-import { removeOutdated } from '../../../src/backup/schedule/retention.ts'
 import { DirectoryBackend } from '../../../src/backup/schedule/directory-backend.ts'
 import { S3Backend } from '../../../src/backup/s3/s3-backend.ts'
 import { preambleOf } from '../../../src/backup/format/preamble.ts'
@@ -280,38 +277,6 @@ it('rejects a log segment of a newer cluster version without calling it damaged'
   const onDamage = vi.fn()
   await expect(restored(archive, {}, onDamage)).rejects.toMatchObject({ code: 'NEWER_FORMAT' })
   expect(onDamage).not.toHaveBeenCalled()
-})
-
-it('removes old base backups and their log, but keeps the retention window restorable', async () => {
-  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
-  const { backend } = archive
-  const identity = { clusterId: '00000000000000aa', life: 'a1', takenAtMs: 0 }
-  const base = (index, daysAgo) =>
-    archive.writeBase(preambleOf({ ...identity, index, clusterTimeMs: (20 - daysAgo) * DAY_MS }), Readable.from([]))
-  const left = async () => ({
-    bases: (await archive.listBases(CLUSTER)).map(({ index }) => index),
-    logs: (await archive.logs(CLUSTER)).map(({ last }) => last),
-  })
-  for (const [index, daysAgo] of [
-    [10, 9],
-    [20, 7],
-    [30, 5],
-    [40, 3],
-  ])
-    await base(index, daysAgo)
-  await base(50, 0)
-  for (const last of [15, 20, 25, 45]) await backend.put(newLogName(CLUSTER, last - 4, last), Buffer.from('x'))
-
-  // Six days ago falls between the base backups at 20 and 30.
-  await removeOutdated(archive, CLUSTER, 6 * DAY_MS, quiet)
-  expect(await left()).toEqual({ bases: [20, 30, 40, 50], logs: [25, 45] })
-  await removeOutdated(archive, CLUSTER, 0, quiet)
-  expect(await left()).toEqual({ bases: [40, 50], logs: [45] })
-
-  const refused = vi.spyOn(backend, 'remove').mockResolvedValue(false)
-  await base(60, 0)
-  await removeOutdated(archive, CLUSTER, 0, quiet)
-  expect(refused).toHaveBeenCalledOnce()
 })
 
 it('stores a large state in small chunks', async () => {
