@@ -21,8 +21,8 @@ class Bench {
   readonly answers: ((response: ForwardResponse) => void)[] = []
   options: UpgradeParts['options'] = { mode: 'manual', foundedVersion: 1 }
 
-  upgrade(): Upgrade {
-    const members = ['n1', 'n2', 'n3'].map((name) => ({ id: name, name, peer: '' }))
+  upgrade(names = ['n1', 'n2', 'n3']): Upgrade {
+    const members = names.map((name) => ({ id: name, name, peer: '' }))
     return new Upgrade({
       roster: { self: members[0]!, members, configuration: this.configuration },
       options: this.options,
@@ -305,4 +305,20 @@ it('a value above 1 MiB needs cluster version 6', () => {
     expect(upgrade.rejection(command)?.code).toBe('VALUE_TOO_LARGE')
   fixture.meta.clusterVersion = 6
   expect(upgrade.rejection(append)).toBeUndefined()
+})
+
+it.each([2, 4, 6])('an upgrade of %i members needs more than half of them', async (size) => {
+  const names = Array.from({ length: size }, (_, at) => `n${at + 1}`)
+  const bench = new Bench()
+  const upgrade = bench.upgrade(names)
+  const [last, ...absent] = names.slice(size / 2)
+  for (const name of names.slice(1, size / 2)) bench.runs(name, NEW)
+  const rejected = upgrade.raise(2, [last, ...absent])
+  upgrade.sweep()
+  expect(bench.proposed).toEqual([])
+  await expect(rejected).rejects.toThrow('no majority')
+  bench.runs(last, NEW)
+  void upgrade.raise(2, absent)
+  upgrade.sweep()
+  expect(bench.proposed).toEqual([{ op: 'raise-version', version: 2 }])
 })

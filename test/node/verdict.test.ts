@@ -73,6 +73,8 @@ describe('comparing digests', () => {
     // a diverged after index 10, and b after index 20.
     const sums = [says('a', { 10: 'z', 20: 'zz' }), says('b', { 10: 'x', 20: 'yy' }), says('c', { 10: 'x', 20: 'xx' })]
     expect(compareDigests(sums, three)).toMatchObject({ kind: 'wrong', index: 10, wrong: ['a'] })
+    const unordered = [says('a', { 100: 'z' }), ...['b', 'c', 'd'].map((id) => says(id, { 98: 'x', 100: 'x' }))]
+    expect(compareDigests([...unordered, says('e', { 98: 'y' })], five)).toMatchObject({ index: 98, wrong: ['e'] })
     const late = [says('a', { 10: 'z', 20: 'z' }), says('b', { 10: 'x', 20: 'x' }), says('c', { 20: 'x' })]
     expect(compareDigests(late, three)).toMatchObject({ kind: 'wrong', index: 20, wrong: ['a'] })
   })
