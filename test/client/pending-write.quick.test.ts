@@ -86,7 +86,7 @@ test.each(['succeeds', 'times out'])(
 
 test('an attempt carries every field of its command', () => {
   const optional = Object.entries({ ttlMs: 1_700, lease: 'l', fence: { token: 3 }, annotation: { note: 'n' } })
-  const puts = subsetsOf(optional).map((fields) => ({ ...PUT, ...Object.fromEntries(fields) }))
+  const puts = subsetsOf(optional).map((fields) => Object.assign(Object.fromEntries(fields), PUT))
   for (const command of [...puts, { op: 'delete', key: 'k' }, { ...PUT, op: 'append' }]) {
     const write = writeOf(command)
     write.number({ take: () => 12 })

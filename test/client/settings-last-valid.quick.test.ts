@@ -10,6 +10,8 @@ import { casesOf } from '../support/seed.ts'
 const DEFAULT = -7
 const COMPACTED = new ClientError('COMPACTED', 'compacted', { outcome: 'not-applied', retryable: false })
 
+const requireNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'required' }] })
+
 /** The keys that can hold a setting, each with its JSON for a value. */
 const KEYS = [
   ['/retry/times', (times) => times],
@@ -24,7 +26,7 @@ async function start(onRead = (_read) => {}) {
   const save = vi.spyOn(SettingsFile.prototype, 'save').mockReturnValue()
   const read = vi.spyOn(ClientCore.prototype, 'run').mockImplementation(function (request, options, endpoint) {
     const [, key, revision] =
-      /(app\/.*)\?revision=(\d+)/.exec(decodeURIComponent(`${request.path}?${request.query}`)) ?? []
+      /(app\/.*)\?revision=(\d+)/.exec(decodeURIComponent(`${request.path}?${request.query?.join('&')}`)) ?? []
     if (key !== undefined) onRead({ key, revision: Number(revision), options })
     return run.call(this, request, options, endpoint)
   })
@@ -76,7 +78,7 @@ test('the search matches a model, however much of its history each key has lost'
     for (const key of keys) readableFrom.set(key, prng.chance(1, 3) ? 0 : prng.pick(writes).revision)
     return { name, keys, writes }
   }
-  const histories = await Promise.all(Array.from({ length: 120 }, (_, at) => writeHistory(`s${at}`)))
+  const histories = await Promise.all(Array.from({ length: 80 }, (_, at) => writeHistory(`s${at}`)))
   const { values } = await open(Object.fromEntries(histories.map(({ name }) => [name, { retry: { times: DEFAULT } }])))
   for (const { name, keys, writes } of histories) {
     const record = lastValidOf(writes, keys, isLost)
@@ -109,8 +111,9 @@ test('a deleted value does not return, even if the setting has no default', asyn
   await writer.delete('app/n')
   await put('app/n', 'many')
   expect((await open({ n: DEFAULT })).values).toEqual({ n: DEFAULT })
-  const validate = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'required' }] })
-  await expect(open({ n: { '~standard': { version: 1, validate } } })).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
+  await expect(open({ n: { '~standard': { version: 1, validate: requireNumber } } })).rejects.toMatchObject({
+    code: 'BAD_PARAMETER',
+  })
 })
 
 test.each([

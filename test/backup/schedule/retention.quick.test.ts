@@ -11,8 +11,8 @@ const CLUSTER = '00000000000000aa-a1'
 const HOUR_MS = 3_600_000
 
 /** `removals` includes the attempts that the backend denies, which are those after the first `allowed`. */
-function memoryArchive(objects, allowed = Infinity) {
-  const [removals, logged] = [[], []]
+function memoryArchive(objects: Map<string, string>, allowed = Infinity) {
+  const [removals, logged]: string[][] = [[], []]
   const backend = {
     list: (prefix, after = '') => [...objects.keys()].filter((name) => name.startsWith(prefix) && name > after).sort(),
     get: (name) => Promise.resolve(objects.get(name)),
@@ -33,7 +33,9 @@ function manifestOf(preamble) {
 
 /** Cluster time can stand still or go back, and the wall clock is random. `bases` has only the complete backups. */
 function randomBackups(prng) {
-  const [objects, bases, logs] = [new Map(), [], []]
+  const objects = new Map()
+  const bases = []
+  const logs = []
   const gap = () => prng.below(10 ** prng.below(5))
   let [index, clockMs] = [1, 0]
   for (let left = prng.below(10); left > 0; left--) {
@@ -57,7 +59,7 @@ function randomBackups(prng) {
 }
 
 /** A backup is outdated if two others follow it, and if a later one is known to reach the start of the window. */
-function outdatedIn({ bases, logs, keepMs }) {
+function outdatedIn({ bases, logs, keepMs }): string[] {
   const startMs = bases.at(-1)?.clusterTimeMs - keepMs
   const outdated = bases.filter((_, at) => {
     const later = bases.slice(at + 1)
@@ -66,7 +68,7 @@ function outdatedIn({ bases, logs, keepMs }) {
   if (outdated.length === 0) return []
   const isNeeded = ({ last }) => bases.some((base) => !outdated.includes(base) && last > base.index)
   return [
-    ...outdated.flatMap(({ name, chunks }) => [`${name}/done`, ...chunks]),
+    ...outdated.flatMap(({ name, chunks }) => chunks.concat(`${name}/done`)),
     ...logs.filter((log) => !isNeeded(log)).map(({ name }) => name),
   ]
 }
@@ -92,7 +94,7 @@ test('stops at the first denied removal, and leaves every complete backup with i
     await removeOutdated(archive, CLUSTER, keepMs, logger)
     const lost = bases
       .filter(({ name }) => objects.has(`${name}/done`))
-      .flatMap(({ index, chunks }) => [...chunks, ...logs.filter(({ last }) => last > index).map(({ name }) => name)])
+      .flatMap(({ index, chunks }) => chunks.concat(logs.filter(({ last }) => last > index).map(({ name }) => name)))
       .filter((name) => !objects.has(name))
     expect([lost, removals.length, logged], `seed ${seed}`).toEqual([[], allowed + 1, removals.slice(-1)])
   }
@@ -109,7 +111,7 @@ test('removes an incomplete backup once every check for an hour has found the sa
     const checks = []
     let nowMs = prng.uint32()
     for (let step = 0; step < 30; step++) {
-      const changed = prng.pick(bases)
+      const changed = bases[prng.below(bases.length)]
       if (prng.chance(1, 6)) for (const name of partsOf(changed)) objects.delete(name)
       else objects.set(prng.chance(1, 10) ? `${changed}/done` : chunkName(changed, partsOf(changed).length), '')
       nowMs += prng.pick([1, HOUR_MS - 1, HOUR_MS, prng.below(HOUR_MS)])
