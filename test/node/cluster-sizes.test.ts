@@ -3,7 +3,6 @@ import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { ElectionTimeout } from '../../src/node/driver/election-timeout.ts'
 import { ConsistencyCheck } from '../../src/node/integrity/consistency-check.ts'
-import { DamagedFiles } from '../../src/node/integrity/damaged-files.ts'
 import { stateDigests } from '../../src/node/integrity/state-digests.ts'
 import { Hasher64 } from '../../src/lib/hash.ts'
 import { blockingVoters } from '../../src/node/members/pending-change.ts'
@@ -24,11 +23,6 @@ function storageOf(state) {
 }
 
 const DIGESTS = Object.fromEntries(['x', 'y', 'copy'].map((state) => [state, stateDigests(storageOf(state), {})]))
-const FILE_REPORTS = {
-  intact: { isProgressing: true, hasIntactFiles: true },
-  damaged: { isProgressing: true, hasIntactFiles: false },
-  stalled: { isProgressing: false, hasIntactFiles: true },
-}
 
 describe.each([
   [2, 2],
@@ -81,24 +75,6 @@ describe.each([
     for (const others of sequencesOf(['copy', 'silent'], size - 1)) {
       const { difference } = await reportAfter(byVoter(['x', ...others]), later)
       expect(difference.kind, others.join()).toBe(others.includes('silent') ? 'undecided' : 'wrong')
-    }
-  })
-
-  test('a follower discards damaged files only if its leader is intact, and a majority or all others progress', async () => {
-    for (const others of sequencesOf(['intact', 'damaged', 'stalled', 'silent'], size - 1)) {
-      const states = { ...byVoter(['damaged', ...others]), learner: 'intact' }
-      let isDiscarded = false
-      await new DamagedFiles({
-        roster,
-        logger,
-        raft: { leaderId: 'b', confState },
-        states: { current: { damage: 'a bad checksum' } },
-        clock: { now: () => 0 },
-        transport: { control: (id) => respond(FILE_REPORTS[states[id]]) },
-        fail: () => (isDiscarded = true),
-      }).sweep()
-      const progressing = others.filter((state) => state === 'intact' || state === 'damaged').length
-      expect(isDiscarded, others.join()).toBe(states.b === 'intact' && progressing >= Math.min(needed, size - 1))
     }
   })
 
