@@ -5,11 +5,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import pino from 'pino'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
 import { run } from './data-harness.ts'
 import { callsWith } from './exit-code-cases.ts'
+
+// This module starts itself as a worker thread, where Node.js 20 cannot load TypeScript.
+vi.mock('../../src/mapreduce/task-thread.ts', () => vi.importActual('../../dist/mapreduce/task-thread.js'))
 
 const [home, directory] = [process.cwd(), mkdtempSync(join(tmpdir(), 'quorate-mistakes-'))]
 const NODE = {
