@@ -50,19 +50,20 @@ export default defineConfig(({ mode }) => {
       ...project(name, found, env['QUORATE_CI'] === undefined ? 240_000 : 1_200_000),
       setupFiles: find(['test/support/*.setup.ts']),
       isolate: name === 'isolated',
-      // vitest's default of one fewer would halve a small machine.
-      maxWorkers: availableParallelism(),
     },
   })
+  // More files at a time would delay each other's elections. A project's own limit would override the command line.
+  const clusterWorkers = argv.some((word) => /^--max-?workers\b/i.test(word)) ? {} : { maxWorkers: 2 }
   const projects = [
     inProcess('unit', find(['test/**/*.test.ts'], [...CLUSTER, ...ISOLATED]), ['/src/node/']),
     inProcess('isolated', find(ISOLATED, CLUSTER), ['/src/testing/cluster.ts', '/src/raft/', '/test/raft/support/']),
-    // More files at a time would delay each other's elections.
-    { test: { ...project('cluster', find(CLUSTER), 240_000), maxWorkers: 2, sequence: { groupOrder: 1 } } },
+    { test: { ...project('cluster', find(CLUSTER), 240_000), ...clusterWorkers, sequence: { groupOrder: 1 } } },
   ]
   const results = env['QUORATE_CI'] === undefined ? [] : [new Results(`${env['QUORATE_CI']}/results`)]
   return {
     test: {
+      // vitest's default of one fewer would halve a small machine.
+      maxWorkers: availableParallelism(),
       reporters: ['default', new Skips(), ...results],
       sequence: { sequencer: LongFirst },
       coverage: { include: ['src/{raft,kv,node,storage}/**/*.ts'], reporter: ['text', 'html'], reportOnFailure: true },
