@@ -45,6 +45,10 @@ jobs:
       - run: npm test
 
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [quick, unit, core, clusters]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -56,7 +60,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - name: Let strace attach to running nodes
         run: sudo sysctl kernel.yama.ptrace_scope=0
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
 
   compose:
     runs-on: ubuntu-latest
