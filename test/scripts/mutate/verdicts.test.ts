@@ -1,0 +1,96 @@
+// Tests how npm run mutate schedules and judges generated mutants, with scripted test runs.
+import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { Findings } from '../../../scripts/mutate/findings.ts'
+import { RunLog } from '../../../scripts/mutate/run-log.ts'
+import { Schedule } from '../../../scripts/mutate/schedule.ts'
+import { Trial } from '../../../scripts/mutate/trial.ts'
+
+const runReaching = (reached) => ({
+  tests: [
+    { id: 'first', ms: 1, reached: [] },
+    { id: 'second', ms: 1, reached },
+  ],
+  reachedOutsideTests: [],
+  hooksMs: 0,
+})
+
+async function outcomesOf(mutants, fails, { kind = 'failed', expectsPass = false, hidden = '' } = {}) {
+  let runs = 0
+  const run = async ({ active, tests }) => ({
+    ...runReaching(mutants.filter((id) => id !== hidden)),
+    failure: fails({ active, tests, runs: ++runs }) ? { kind, started: tests } : undefined,
+  })
+  const kinds = {}
+  for await (const [id, outcome] of new Trial(run, 'file', runReaching(mutants), expectsPass).outcomesOf(mutants))
+    kinds[id] = outcome.kind
+  return { ...kinds, runs }
+}
+
+it.each([
+  ['with the mutant', 'caught', ({ active }) => active.length > 0, {}],
+  ['always', 'unreliable', () => true, {}],
+  ['without an earlier test', 'passed', ({ tests }) => !tests.includes('first'), {}],
+  ['once, by a timeout', 'passed', ({ runs }) => runs === 1, { kind: 'timed out' }],
+  ['once, for a likely survivor', 'passed', ({ runs }) => runs === 1, { expectsPass: true }],
+])('a test that fails %s gives the outcome %s', async (_, a, fails, options) => {
+  expect(await outcomesOf(['a'], fails, options)).toMatchObject({ a })
+})
+
+it('a group passes in one run, except for mutants that it did not reach', async () => {
+  expect(await outcomesOf(['a', 'b'], () => false)).toEqual({ a: 'passed', b: 'passed', runs: 1 })
+  expect(await outcomesOf(['a', 'b'], ({ active }) => active.join() === 'b', { hidden: 'b' })).toMatchObject({
+    b: 'caught',
+  })
+})
+
+it('only the mutant that fails alone is caught', async () => {
+  const outcomes = await outcomesOf(['a', 'b', 'c'], ({ active }) => active.length > 1 || active.includes('b'))
+  expect(outcomes).toMatchObject({ a: 'passed', b: 'caught', c: 'passed' })
+})
+
+it('a test is overdue after its own limit', () => {
+  const log = new RunLog((id) => (id === 'a' ? 70 : 5), 0)
+  const events = Buffer.from('{"kind":"loaded"}\n{"kind":"started","id":"a","name":"é"}\n')
+  log.read(events.subarray(0, -4), 10)
+  expect([log.isOverdue(15), log.isOverdue(16)]).toEqual([false, true])
+  for (const now of [12, 50]) log.read(events, now)
+  expect([log.isOverdue(82), log.isOverdue(83)]).toEqual([false, true])
+})
+
+it('distant survivors share runs, and a later run tries them only on changed tests', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-findings-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const mutants = Object.entries({ a: 1, b: 21, near: 20, caught: 90, unreached: 130 }).map(([id, line]) => ({
+    id,
+    file: 'f',
+    location: { start: { line }, end: { line } },
+  }))
+  function trialsOf(versions) {
+    const tests = versions.map((version) => ({ path: version, version, distances: new Map([['f', 1]]) }))
+    const findings = new Findings(directory, mutants, tests)
+    const schedule = new Schedule(new Map(mutants.map((mutant) => [mutant, tests])), findings)
+    const trials = []
+    for (let step; (step = schedule.take()); schedule.finish(step, 0)) {
+      if (step.kind === 'baseline') findings.addBaseline(step.test, runReaching(['a', 'b', 'near', 'caught']))
+      else {
+        const ids = step.mutants.map(({ id }) => id)
+        for (const id of ids) findings.addOutcome(id, step.test, { kind: id === 'caught' ? id : 'passed', failure: {} })
+        trials.push(`${step.test.path}: ${ids.join()}`)
+      }
+    }
+    expect(
+      schedule
+        .statuses()
+        .map(({ verdict }) => verdict)
+        .join(),
+    ).toBe('survived,survived,survived,caught,not covered')
+    return trials
+  }
+  expect(trialsOf(['x', 'y', 'z'])).toHaveLength(10)
+  appendFileSync(join(directory, 'passes.jsonl'), '\n["incompl')
+  expect(trialsOf(['x', 'y', 'z2'])).toEqual(['z2: a,b', 'z2: near'])
+  expect(trialsOf(['x', 'y', 'z2'])).toEqual([])
+})
