@@ -6,7 +6,7 @@ const HELP = `npm run mutate -- [options]
 
 Plants bugs in src, and checks that a test fails. Exits with 1 unless all are caught.
   --list          list the bugs without running any test
-  --jobs 2        number of tests to run in parallel (default: one per core)
+  --jobs 2        number of tests to run in parallel (default: one per core, or two for generated mutants)
 
 Generated mutants (scripts/mutate/README.md). Repeat a command to continue it, or to retry its survivors.
   --changed BASE  mutate the lines that differ from this commit
@@ -57,7 +57,8 @@ export function parseOptions(args: string[]) {
 
   const common = {
     list: values.list ?? false,
-    jobs: positive('integer', 'jobs', values.jobs) ?? availableParallelism(),
+    // Many tests that generated mutants select spend most of their time waiting for sockets and timers.
+    jobs: positive('integer', 'jobs', values.jobs) ?? (isGenerated ? 2 : 1) * availableParallelism(),
   }
   if (isGenerated)
     return {

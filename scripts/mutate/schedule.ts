@@ -1,5 +1,5 @@
-// Chooses what to run next. The mutant that has had the least time tries its most promising test file, so most mutants
-// are caught early, and a run can be stopped at any time.
+// Chooses what to run next. Each mutant proposes its most promising test file, and the one that will then have had the
+// least time goes first. So cheap verdicts come early, and a run can be stopped at any time.
 import { LONG } from '../../test/support/long-first.ts'
 import type { Findings } from './findings.ts'
 import type { Mutant } from './mutants.ts'
@@ -22,7 +22,15 @@ export interface MutantStatus {
   readonly remaining: number
 }
 
+interface Proposal {
+  readonly mutant: Mutant
+  readonly test: TestFile
+  readonly totalMs: number
+}
+
 const STARTUP_MS = 1_000
+/** A baseline serves all mutants, so the one that asked for it is charged no more than this. */
+const BASELINE_CHARGE_MS = 4_000
 /** A mutant that has passed this many files will probably pass the next, so it shares its runs with others. */
 const PASSES_BEFORE_SHARING = 2
 /** Mutants that are closer could hide each other's effect. */
@@ -48,25 +56,23 @@ export class Schedule {
   /** Returns nothing if all remaining steps are running, or depend on one that is. */
   take(): ScheduledStep | undefined {
     const busy = new Set([...this.#running].flatMap(({ mutants }) => mutants))
-    const queue = [...this.#candidates.keys()]
-      .filter(({ id }) => this.#findings.catchOf(id) === undefined)
-      .sort((a, b) => Number(busy.has(a)) - Number(busy.has(b)) || this.#spentMs.get(a)! - this.#spentMs.get(b)!)
-    for (const mutant of queue) {
-      const test = this.#bestTestOf(mutant)
-      if (test === undefined) continue
-      const kind = this.#findings.baselineOf(test) === undefined ? 'baseline' : 'trial'
-      const expectsPass = this.#expectsPass(mutant)
-      const mutants = kind === 'trial' && expectsPass ? this.#groupOf(mutant, queue, test) : [mutant]
-      const step: ScheduledStep = { kind, test, mutants, expectsPass }
-      this.#running.add(step)
-      return step
-    }
-    return undefined
+    const open = [...this.#candidates.keys()].filter(({ id }) => this.#findings.catchOf(id) === undefined)
+    const proposals = open.flatMap((mutant) => this.#proposalOf(mutant) ?? [])
+    proposals.sort((a, b) => Number(busy.has(a.mutant)) - Number(busy.has(b.mutant)) || a.totalMs - b.totalMs)
+    if (proposals.length === 0) return undefined
+    const { mutant, test } = proposals[0]!
+    const kind = this.#findings.baselineOf(test) === undefined ? 'baseline' : 'trial'
+    const expectsPass = this.#expectsPass(mutant)
+    const mutants = kind === 'trial' && expectsPass ? this.#groupOf(mutant, open, test) : [mutant]
+    const step: ScheduledStep = { kind, test, mutants, expectsPass }
+    this.#running.add(step)
+    return step
   }
 
   finish(step: ScheduledStep, ms: number): void {
     this.#running.delete(step)
-    for (const mutant of step.mutants) this.#spentMs.set(mutant, this.#spentMs.get(mutant)! + ms / step.mutants.length)
+    const chargeMs = step.kind === 'baseline' ? Math.min(ms, BASELINE_CHARGE_MS) : ms / step.mutants.length
+    for (const mutant of step.mutants) this.#spentMs.set(mutant, this.#spentMs.get(mutant)! + chargeMs)
   }
 
   statuses(): MutantStatus[] {
@@ -79,13 +85,18 @@ export class Schedule {
     })
   }
 
-  #bestTestOf(mutant: Mutant): TestFile | undefined {
-    const choices = this.#candidates
-      .get(mutant)!
-      .flatMap((test, rank) =>
-        this.#canTry(mutant, test) ? [{ test, cost: this.#expectedMs(mutant, test) * (rank + 1) }] : [],
-      )
-    return choices.sort((a, b) => a.cost - b.cost)[0]?.test
+  /** The cost of a file is its expected time, multiplied by its rank. */
+  #proposalOf(mutant: Mutant): Proposal | undefined {
+    let best: Proposal | undefined
+    let bestCost = Infinity
+    for (const [at, test] of this.#candidates.get(mutant)!.entries()) {
+      if (STARTUP_MS * (at + 1) >= bestCost) break
+      const ms = this.#canTry(mutant, test) ? this.#expectedMs(mutant, test) : Infinity
+      if (ms * (at + 1) >= bestCost) continue
+      bestCost = ms * (at + 1)
+      best = { mutant, test, totalMs: this.#spentMs.get(mutant)! + ms }
+    }
+    return best
   }
 
   #expectedMs(mutant: Mutant, test: TestFile): number {
@@ -94,12 +105,12 @@ export class Schedule {
       return coveringTests(baseline, [mutant.id]).reduce((sum, { ms }) => sum + ms, STARTUP_MS + baseline.hooksMs)
     // These guesses are high, because the file must run twice and may not reach the mutant.
     if (LONG.includes(test.path)) return 120_000
-    return isSlow(test.path) ? 30_000 : 10_000
+    return isSlow(test.path) ? 20_000 : 6_000
   }
 
-  #groupOf(first: Mutant, queue: readonly Mutant[], test: TestFile): Mutant[] {
+  #groupOf(first: Mutant, others: readonly Mutant[], test: TestFile): Mutant[] {
     const group = [first]
-    for (const other of queue.filter((mutant) => this.#canTry(mutant, test) && this.#expectsPass(mutant)))
+    for (const other of others.filter((mutant) => this.#canTry(mutant, test) && this.#expectsPass(mutant)))
       if (group.every((member) => areApart(member, other))) group.push(other)
     return group
   }

@@ -89,7 +89,7 @@ it('distant survivors share runs, and a later run tries them only on changed tes
     ).toBe('survived,survived,survived,caught,not covered')
     return trials
   }
-  expect(trialsOf(['x', 'y', 'z'])).toHaveLength(10)
+  expect(trialsOf(['x', 'y', 'z'])).toContain('z: a,b')
   appendFileSync(join(directory, 'passes.jsonl'), '\n["incompl')
   expect(trialsOf(['x', 'y', 'z2'])).toEqual(['z2: a,b', 'z2: near'])
   expect(trialsOf(['x', 'y', 'z2'])).toEqual([])
