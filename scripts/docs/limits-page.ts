@@ -23,7 +23,7 @@ import { SEQUENCE_MAX } from '../../src/server/etcd/json.ts'
 import { LISTENERS_MAX } from '../../src/server/etcd/lock-queues.ts'
 import { SORTED_BYTES_MAX } from '../../src/server/etcd/range.ts'
 import { WATCHES_MAX } from '../../src/server/etcd/server.ts'
-import { BRANCH_MAX } from '../../src/server/etcd/txn.ts'
+import { BRANCH_MAX, DELETED_BYTES_MAX } from '../../src/server/etcd/txn.ts'
 import { PREVIOUS_BYTES_MAX } from '../../src/server/etcd/watch.ts'
 import { UNPAGED } from '../../src/server/http/history/diff.ts'
 import { HTTP_LIMITS as HTTP } from '../../src/server/http/limits.ts'
@@ -210,10 +210,11 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
   'etcd API': [
     ['gRPC request message', size(MESSAGE_BYTES_MAX), '`RESOURCE_EXHAUSTED`'],
     ['comparisons; operations in each branch of a transaction', `${count(BRANCH_MAX)} of each`, '`INVALID_ARGUMENT`'],
+    ['keys returned for one range read in a writing transaction', count(WIRE.pageEntriesMax), '`INVALID_ARGUMENT`'],
     [
-      'keys returned for one range by a writing transaction, or by a deletion with `prev_kv`',
-      count(WIRE.pageEntriesMax),
-      '`INVALID_ARGUMENT`',
+      `\`prev_kv\` values of a deletion of more than ${count(WIRE.pageEntriesMax)} keys`,
+      size(DELETED_BYTES_MAX),
+      '`FAILED_PRECONDITION`; the keys stay deleted',
     ],
     [
       'response of `Range`, but not of `RangeStream`. A large one is read twice, so use `limit`',

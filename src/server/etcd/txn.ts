@@ -43,7 +43,7 @@ import { keepingPut, putCommand } from './writes.ts'
 export const BRANCH_MAX = 128
 const KEYS_MAX = WIRE_LIMITS.pageEntriesMax
 /** Keeps a response below gRPC's limit, whose error would not say that the deletion was applied. */
-const PREVIOUS_BYTES_MAX = 2 ** 30
+export const DELETED_BYTES_MAX = 2 ** 30
 
 type OperationResponse = Encodable<ResponseOp>
 
@@ -60,6 +60,8 @@ interface Plan {
   readonly fullRanges: { readonly range: KeyRange; readonly deletion?: DeleteRangeRequest }[]
   /** Deletions with more previous values than a native transaction can return. They are read from the history. */
   readonly largeDeletions: Set<DeleteRangeRequest>
+  /** The memory that was reserved for them before the write. */
+  reservedBytes: number
   /** The deletions that have removed keys, in order. */
   readonly deleted: { readonly request: DeleteRangeRequest; readonly response: Encodable<DeleteRangeResponse> }[]
   /** Whether the cluster version supports the `find` and `revise` operations. */
@@ -69,6 +71,7 @@ interface Plan {
 const planFor = ({ store }: RpcContext): Plan => ({
   fullRanges: [],
   largeDeletions: new Set(),
+  reservedBytes: 0,
   deleted: [],
   isUpgraded: store.node.nodeInfo().clusterVersion >= OPERATIONS.find.since,
 })
@@ -160,7 +163,8 @@ async function readSnapshot(
  * A native transaction returns at most 1,000 keys of a range. Before anything is written, this rejects larger reads,
  * and finds the large deletions and reserves their memory. Counting a range also checks the permission to read it.
  */
-async function checkRangeSizes(context: RpcContext, { fullRanges, largeDeletions }: Plan): Promise<void> {
+async function checkRangeSizes(context: RpcContext, plan: Plan): Promise<void> {
+  const { fullRanges, largeDeletions } = plan
   for (const { range, deletion } of fullRanges) {
     const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
     const { count } = await callNode<NodeListResult>((done) => context.values.list(all, linearizable(context), done))
@@ -172,8 +176,9 @@ async function checkRangeSizes(context: RpcContext, { fullRanges, largeDeletions
       )
     largeDeletions.add(deletion)
   }
-  if (largeDeletions.size > 0)
-    await callNode<undefined>((done) => context.memory.reserve(KEPT_BYTES_MAX, MEMORY_WAIT_MS, done))
+  if (largeDeletions.size === 0) return
+  plan.reservedBytes = KEPT_BYTES_MAX
+  await callNode<undefined>((done) => context.memory.reserve(KEPT_BYTES_MAX, MEMORY_WAIT_MS, done))
 }
 
 /**
@@ -182,11 +187,12 @@ async function checkRangeSizes(context: RpcContext, { fullRanges, largeDeletions
  */
 async function addPreviousValues(context: RpcContext, plan: Plan, revision: number): Promise<void> {
   // The scans keep at most this much, and reserve it page by page.
-  context.memory.release(KEPT_BYTES_MAX)
+  context.memory.release(plan.reservedBytes)
   const ranges = plan.deleted.map(({ request }) => rangeOf(request.key, request.range_end))
+  const advice = ` Its previous values are at revision ${revision}, unless that has been compacted.`
   const fail = (error: unknown): never => {
     if (knownStatus(error) === undefined) context.store.report(error)
-    throw appliedButIncomplete()
+    throw appliedButIncomplete(advice)
   }
   let bytes = 0
   for (const [at, { request, response }] of plan.deleted.entries()) {
@@ -194,16 +200,16 @@ async function addPreviousValues(context: RpcContext, plan: Plan, revision: numb
     const read = { ...RangeRequest.empty, ...request, revision, serializable: true, skipped: ranges.slice(0, at) }
     const entries = await scannedEntries(context, read).catch(fail)
     if (entries instanceof DeferredField) bytes += entries.encodedLength
-    if (bytes > PREVIOUS_BYTES_MAX) throw appliedButIncomplete()
+    if (bytes > DELETED_BYTES_MAX) throw appliedButIncomplete(advice)
     Object.assign(response, { prev_kvs: entries instanceof DeferredField ? entries.failingWith(fail) : entries })
   }
 }
 
-const appliedButIncomplete = (): GrpcError =>
+const appliedButIncomplete = (advice = ''): GrpcError =>
   new GrpcError(
     // Some clients retry on UNKNOWN, but none retries on this code.
     CODE.failedPrecondition,
-    `The transaction was applied, but a range in its response exceeds ${KEYS_MAX} keys. Read the range in a separate request.`,
+    `The transaction was applied, but a range in its response exceeds ${KEYS_MAX} keys. Read the range in a separate request.${advice}`,
   )
 
 // ---------------------------------------------------------------------------------------------------------- operations
@@ -389,13 +395,19 @@ function deleteStep(request: DeleteRangeRequest, plan: Plan): Step {
     if (result.count > 0) plan.deleted.push({ request, response })
     return { response_delete_range: response }
   }
-  if (end.length === 0 || !wantsPrevious || isEmptyRange(range) || plan.largeDeletions.has(request))
+  if (end.length === 0 || !wantsPrevious || isEmptyRange(range))
     return { operations: [deleting], toResponse: ([result], revision) => toResponse(result, revision, []) }
   plan.fullRanges.push({ range, deletion: request })
-  const reading = { op: 'get', range, limit: KEYS_MAX, reverse: false, keysOnly: false, countOnly: false } as const
+  // A large deletion reads only one key, which is enough to authorize and audit the read of its range.
+  const keysOnly = plan.largeDeletions.has(request)
+  const limit = keysOnly ? 1 : KEYS_MAX
   return {
-    operations: [reading, deleting],
-    toResponse: ([read, result], revision) => toResponse(result, revision, allEntriesOf(read)),
+    operations: [{ op: 'get', range, limit, reverse: false, keysOnly, countOnly: false }, deleting],
+    toResponse([read, result], revision) {
+      // The range may have grown since it was counted.
+      if (read?.kind === 'range' && read.isMore) plan.largeDeletions.add(request)
+      return toResponse(result, revision, plan.largeDeletions.has(request) ? [] : allEntriesOf(read))
+    },
   }
 }
 

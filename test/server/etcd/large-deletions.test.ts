@@ -4,6 +4,7 @@ import { QuorateError } from '../../../src/api/errors.ts'
 import { overloaded } from '../../../src/api/overload.ts'
 import { Client } from '../../../src/client/index.ts'
 import { Prng } from '../../../src/lib/prng.ts'
+import { RequestContext } from '../../../src/node/request-context.ts'
 import { Reservation } from '../../../src/server/budget/memory-budget.ts'
 import { RangeScanner } from '../../../src/server/etcd/range-scan.ts'
 import { CODE } from '../../../src/server/etcd/status.ts'
@@ -81,6 +82,24 @@ it.each(seedsOr(8))('seed %i: overlapping deletions in a transaction return each
   const results = responses.map((one) => (one.response_txn?.responses[0] ?? one).response_delete_range)
   expect(results.map(({ prev_kvs }) => lines(prev_kvs))).toEqual(expected)
   expect(await stored()).toEqual(left.filter(Boolean))
+})
+
+it.each([
+  [1_000, 1_001],
+  [1_001, 1],
+  [1_001, 0],
+])('returns all entries of a range that changes from %i to %i keys after it was counted', async (counted, deleted) => {
+  await fill(counted, 3)
+  let before
+  const write = vi.spyOn(RequestContext.prototype, 'write').mockImplementationOnce(function (...call) {
+    void fill(deleted, 5).then(async () => {
+      before = await stored()
+      this.write(...call)
+    })
+  })
+  expect(lines((await deleteAll()).prev_kvs)).toEqual(before)
+  // The audit trail lists the operations of the command.
+  expect(write.mock.calls[0][0].success.map(({ op }) => op)).toEqual(['get', 'delete-range'])
 })
 
 it('says that the deletion was applied if its history has been compacted', async () => {
