@@ -39,6 +39,24 @@ it('a member without room keeps serving, says why, and is repaired soon after it
   expect(cluster.node('n1').faults()).toEqual([])
 })
 
+it.each([
+  ['EIO', 'NOT_READY', false],
+  ['ENOSPC', 'ENOSPC', true],
+])('a backup whose copy fails with %s reports %s', async (cause, code, keepsFiles) => {
+  const cluster = await MemoryCluster.started(1)
+  onTestFinished(() => cluster.close())
+  const { store } = cluster.disk('n1')
+  vi.spyOn(store, 'copy').mockRejectedValueOnce(Object.assign(new Error('failed'), { code: cause }))
+  const failure = cluster
+    .node('n1')
+    .copyState(1_000)
+    .catch((error) => error)
+  await cluster.advance(1_000)
+  expect(await failure).toMatchObject({ code })
+  await cluster.stop('n1')
+  expect((await store.list()).includes(1)).toBe(keepsFiles)
+})
+
 it('a shutdown first repairs the files', async () => {
   const cluster = await damagedCluster(1)
   await cluster.stop('n1')

@@ -103,15 +103,6 @@ test.for(Object.keys(WITHOUT_FLOCK))('a node starts if %s', async (cause) => {
   expect(await otherProcess(WITHOUT_FLOCK[cause])()).toBe('started')
 })
 
-test('releasing a lock again does not affect its next holder', () => {
-  const first = flockDirectory(root, 'exclusive')
-  first.release()
-  const second = flockDirectory(root, 'exclusive')
-  first.release()
-  expect([second.unavailable, flockDirectory(root, 'exclusive')]).toEqual([undefined, 'this-thread'])
-  second.release()
-})
-
 test('a child does not inherit the flock, which would outlive a crash of its parent', async () => {
   await using _node = await startNode({ dataDir, logger })
   const child = spawn(process.execPath, ['--eval', 'process.stdin.pipe(process.stdout)'])

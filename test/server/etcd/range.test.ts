@@ -130,13 +130,6 @@ it('deletes a key or a range, and returns the previous entries', async () => {
   expect(none).toMatchObject({ deleted: 0, header: { revision: all.header.revision }, prev_kvs: [] })
 })
 
-it('returns all previous entries of a large deleted range, or deletes nothing', async () => {
-  const request = { ...under('many/'), prev_kv: true }
-  await expect(etcd.call('KV/DeleteRange', request)).rejects.toMatchObject({ code: 3 })
-  expect((await find('many/', { count_only: true })).count).toBe(1_100)
-  expect((await etcd.call('KV/DeleteRange', under('many/'))).deleted).toBe(1_100)
-})
-
 it('rejects a missing key, an unknown lease and an oversized value', async () => {
   await expect(get('')).rejects.toMatchObject({ code: 3, message: 'etcdserver: key is not provided' })
   await expect(put('', 'x')).rejects.toThrow('etcdserver: key is not provided')

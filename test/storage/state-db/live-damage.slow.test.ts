@@ -159,6 +159,27 @@ it('writes, new partitions and the removal of history continue while the new fil
   expect([await readSnapshot(state), failures]).toEqual(['read', []])
 })
 
+it.each([
+  [false, false, 0],
+  [false, true, 1],
+  [true, false, 1],
+])('with damage before (%s) or during (%s) a rewrite, it verifies %i copies', async (before, during, copies) => {
+  const { states, state } = await open(0)
+  const copy = async (isDamaged) => {
+    if (isDamaged) onNext('copy', () => Promise.reject(new Error('a bit flipped')))
+    expect(await readSnapshot(state).catch(String)).toContain(isDamaged ? 'a bit flipped' : 'read')
+  }
+  await copy(before)
+  let checks
+  onNext('open', async (store, ...rest) => {
+    await copy(during)
+    checks = vi.spyOn(LevelDbStore.prototype, 'checkCopy')
+    return store.open(...rest)
+  })
+  await states.rewrite()
+  expect(checks).toHaveBeenCalledTimes(copies)
+})
+
 it('new files that are damaged too are discarded, and the state keeps working', async () => {
   const { states, state, failures, numbers } = await openDamaged()
   onNext('prepareCopy', async (store, from) => flip(await manifestIn(store.describe(from)), 1))
