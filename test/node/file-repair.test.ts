@@ -63,18 +63,18 @@ it('a shutdown first repairs the files', async () => {
   expect(await cluster.disk('n1').store.list()).not.toContain(1)
 })
 
-it('a shutdown waits for a repair in progress, tries once more, and fails if the damage remains', async () => {
+it('a shutdown waits for a repair in progress, tries once more with the reserve, and fails if the damage remains', async () => {
   const first = deferred()
   const rewrite = vi.fn().mockReturnValueOnce(first.promise).mockRejectedValue(new Error('second'))
   const states = { current: { damage: 'damage', stats: () => ({ dbBytes: 0 }) }, rewrite }
-  const diskSpace = { freeBytes: async () => 1 }
-  const repair = new FileRepair({ states, clock: { now: () => 0 }, logger, diskSpace, reserveBytes: 0 })
+  const diskSpace = { freeBytes: vi.fn().mockResolvedValueOnce(9).mockResolvedValue(1) }
+  const repair = new FileRepair({ states, clock: { now: () => 0 }, logger, diskSpace, reserveBytes: 9 })
   repair.sweep()
   const closing = repair.close()
   await new Promise((resolve) => setImmediate(resolve))
   expect(rewrite).toHaveBeenCalledOnce()
   first.reject(new Error('first'))
-  await expect(closing).rejects.toThrow(/may not start again.*second/)
+  await expect(closing).rejects.toThrow(/a backup to start again.*second/)
 })
 
 it.each(['fail', 'do not help'])('rewrites that %s are spaced out, until the files stay intact', async (outcome) => {

@@ -6,6 +6,7 @@ import { checkRoomForRewrite, type RewriteParts } from '../rewrite-room.ts'
 
 /** The pause doubles with each rewrite. It starts over once no rewrite has been due for the longest pause. */
 const PAUSE_MS = { min: 10_000, max: 3_600_000 }
+const RISK = 'this node might need another member or a backup to start again'
 
 export interface FileRepairParts extends RewriteParts {
   readonly clock: Clock
@@ -39,18 +40,21 @@ export class FileRepair {
 
   /** Completes a repair before the state is closed, which would lose what only its memory has. */
   async close(): Promise<void> {
+    if (this.fault === undefined) return await this.#running
+    this.#parts.logger.warn({}, `repairing the files of the state before stopping. If this is interrupted, ${RISK}`)
     await this.#running
     const { damage } = this.#parts.states.current
-    if (damage !== undefined) await this.#attempt(damage)
-    if (this.fault !== undefined) throw new Error(`this node may not start again: ${this.fault}`)
+    // No further writes need the reserve.
+    if (damage !== undefined) await this.#attempt(damage, 0)
+    if (this.#parts.states.current.damage !== undefined) throw new Error(`${RISK}: ${this.fault}`)
   }
 
-  async #attempt(damage: string): Promise<void> {
+  async #attempt(damage: string, reserveBytes = this.#parts.reserveBytes): Promise<void> {
     const { states, clock, logger } = this.#parts
     if (clock.now() > this.#nextMs + PAUSE_MS.max) this.#pauseMs = PAUSE_MS.min
     this.#nextMs = Infinity
     try {
-      await checkRoomForRewrite(this.#parts)
+      await checkRoomForRewrite({ ...this.#parts, reserveBytes })
       this.#error = undefined
       this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS.max)
       logger.warn({ damage }, 'the files of the state are damaged: rewriting them')

@@ -51,7 +51,8 @@ export class EmbeddedNode implements AsyncDisposable {
 
   /**
    * Closes the clients created by `client()`. The node then transfers leadership, flushes its state and stops. A node
-   * shared with `reuse` stops when its last user closes it.
+   * shared with `reuse` stops when its last user closes it. It first finishes any repair of damaged files, and rejects
+   * if that fails.
    */
   close(): Promise<void> {
     return (this.#closing ??= this.#close())

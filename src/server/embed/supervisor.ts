@@ -59,9 +59,12 @@ export class InProcessSupervisor {
   async #close(): Promise<void> {
     await this.#restarting
     this.#server?.drain()
-    await this.#started?.close()
-    this.#server?.kill()
-    this.#server = undefined
+    try {
+      await this.#started?.close()
+    } finally {
+      this.#server?.kill()
+      this.#server = undefined
+    }
   }
 
   #onStopped(started: StartedNode, error: Error): void {

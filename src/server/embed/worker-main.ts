@@ -34,7 +34,15 @@ try {
   const node = await startNode({ ...(workerData as EmbedOptions), logger })
   post({ kind: 'ready', address: present(node.httpAddress, 'the address of the port') })
   void node.failed.then((error) => post({ kind: 'failed', error: serializeError(error) }))
-  port.once('message', () => void node.close().finally(() => port.close()))
+  const report = (error: unknown): void => post({ kind: 'close-failed', error: serializeError(error) })
+  port.once(
+    'message',
+    () =>
+      void node
+        .close()
+        .catch(report)
+        .finally(() => port.close()),
+  )
 } catch (error) {
   post({ kind: 'refused', error: serializeError(error) })
   port.close()

@@ -25,7 +25,7 @@ export interface SerializedWorkerError {
 
 export type WorkerMessage =
   | { readonly kind: 'ready'; readonly address: ListeningAddress }
-  | { readonly kind: 'refused' | 'failed'; readonly error: SerializedWorkerError }
+  | { readonly kind: 'refused' | 'failed' | 'close-failed'; readonly error: SerializedWorkerError }
   | {
       readonly kind: 'log'
       readonly level: keyof Logger
@@ -40,6 +40,7 @@ export class WorkerSupervisor {
   readonly #isListening: boolean
   #address: ListeningAddress | undefined
   #isClosing = false
+  #closeError: Error | undefined
 
   private constructor(options: EmbedOptions) {
     const { logger: _logger, reuse: _reuse, thread: _thread, ...rest } = options
@@ -67,6 +68,7 @@ export class WorkerSupervisor {
         } else {
           const error = deserializeError(message.error)
           if (message.kind === 'failed') supervisor.#failed.resolve(error)
+          else if (message.kind === 'close-failed') supervisor.#closeError = error
           else reject(error)
         }
       }
@@ -100,6 +102,7 @@ export class WorkerSupervisor {
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread has no origin
     this.#worker.postMessage('close')
     await this.#ended
+    if (this.#closeError !== undefined) throw this.#closeError
   }
 }
 
