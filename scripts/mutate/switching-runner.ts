@@ -42,6 +42,8 @@ const outsideTests = new Set<string>()
 let reached = outsideTests
 
 function isMutantActive(id: string): boolean {
+  // A module that one test imports lazily is evaluated only once, but the later tests use it too.
+  if (!reached.has(id) && new Error(id).stack?.includes('runInlinedModule') === true) outsideTests.add(id)
   reached.add(id)
   return active.has(id)
 }

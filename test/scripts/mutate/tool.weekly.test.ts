@@ -27,6 +27,8 @@ const TESTS = `
 it('skips itself', (context) => context.skip())
 it('adds', () => expect(code.LOADED).toBe(5))
 it('doubles', () => expect(twice(3)).toBe(6))
+it('imports lazily', () => import('../src/lazy.ts'))
+it('uses that import', async () => expect((await import('../src/lazy.ts')).LAZY).toBe(7))
 it('crashes', () => { if (!code.SAFE) process.kill(process.pid, 'SIGKILL') })
 it('counts', () => {
   const child = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'], { detached: true, stdio: 'ignore' })
@@ -63,6 +65,7 @@ it('finds the survivors of a change, continues after an interruption, and leaves
   for (const line of ['init -q', 'add .', '-c user.name=a -c user.email=a@example.com commit -qm base --no-gpg-sign'])
     git(line)
   write('src/code.ts', SOURCE)
+  write('src/lazy.ts', 'export const LAZY = 3 + 4\n')
   write('src/untracked.ts', 'export function twice(a) { return a * 2 }\nexport function same(a) { return a }\n')
   write('test/other.test.ts', testFile("it('is broken', () => expect(code.WEAK).toBe(0))"))
   const before = git('status --porcelain') + git('diff')
@@ -79,9 +82,9 @@ src/untracked.ts:2:25  { return a }  →  {}
 These tests fail without a mutant, so they catch nothing:
 test/other.test.ts failed: is broken
 
-7 mutants: 5 caught, 1 survived, 1 not covered, 0 unfinished
+8 mutants: 6 caught, 1 survived, 1 not covered, 0 unfinished
 `)
-  expect([continued.exitCode, interrupted.catches + continued.catches]).toEqual([1, 5])
+  expect([continued.exitCode, interrupted.catches + continued.catches]).toEqual([1, 6])
   expect(interrupted.stderr + continued.stderr).toContain('timed out: counts')
   expect(git('status --porcelain') + git('diff')).toBe(before)
 
