@@ -2,7 +2,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../src/api/codec/batch-codec.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
-import { Client } from '../../src/client/index.ts'
+import { Client, when } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { ModelCluster } from './model-cluster.ts'
 
@@ -221,4 +221,12 @@ describe('tx.add', () => {
     expect(await running.catch((error) => error.code)).toBe(code)
     expect((await client.get('n'))?.text()).toBe(value)
   })
+})
+
+test('a condition compares values as bytes', async () => {
+  const { client } = await start()
+  await client.put('k', '10')
+  const holds = async (operator, operand) =>
+    (await client.txn().if(when('k').value(operator, operand)).commit()).succeeded
+  expect([await holds('=', '10'), await holds('=', '1'), await holds('<', '9')]).toEqual([true, false, true])
 })

@@ -62,6 +62,16 @@ describe('the consistency check', () => {
     expect(await clusterStatus()).toMatchObject({ difference: null })
   })
 
+  it('only reports a different state if the repair is manual', async () => {
+    cluster = await MemoryCluster.started(3, { settingsOf: () => ({ repair: 'manual' }) })
+    await cluster.must('n1', add('count'))
+    miscount(cluster.followers[0], 'count')
+    await cluster.must('n1', add('count'))
+    await cluster.advance(35_000)
+    expect(cluster.failures.size).toBe(0)
+    expect((await clusterStatus()).difference).not.toBeNull()
+  })
+
   it('logs that the states are equal again only once the repaired member has been compared', async () => {
     const lines = []
     const record = (_, message) => lines.push(message)

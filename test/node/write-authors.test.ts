@@ -1,5 +1,5 @@
 // A write keeps the account that authorized it, at whichever step its token expires.
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { GuardedClient } from '../../src/node/auth/guarded-client.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -64,6 +64,20 @@ describe.each(['enforce', 'permissive'])('in the mode %s', (mode) => {
       }
   })
 
+  it('a lock request that is abandoned during its authorization takes no lock', async () => {
+    const id = String(++ids).padStart(16, '0')
+    // A node that does not know a token first catches up with the leader.
+    vi.spyOn(GuardedClient.prototype, 'passes').mockReturnValueOnce(false)
+    const name = cluster.followers[0]
+    cluster
+      .node(name)
+      .nodeFor(credentialsOf('shop'))
+      .acquire(CASES.lock(id)[0], 5_000, () => {})
+      .abandon()
+    await cluster.advance(1_000)
+    expect((await call(name, (node, done) => node.inspect(READ, (view) => view.lease(id), done))).found).toBeUndefined()
+  })
+
   it('a stream loses its account for the writes that start after the expiry', async () => {
     const stream = cluster.node('n1').nodeFor(credentialsOf('shop'))
     await call('n1', (_, done) => stream.write(put('early'), 5_000, done))
@@ -73,4 +87,17 @@ describe.each(['enforce', 'permissive'])('in the mode %s', (mode) => {
     const { entry } = await call('n1', (node, done) => node.read('late', READ, done))
     expect(entry?.origin.account ?? code).toBe(mode === 'enforce' ? 'UNAUTHENTICATED' : '')
   })
+})
+
+it('in the mode off, a change of existing accounts still needs a token', async () => {
+  const cluster = await MemoryCluster.started(1, { isNew: true })
+  onTestFinished(() => cluster.close())
+  await cluster.advance(1_000)
+  const account = { kind: 'account', name: 'shop', account: { roles: ['admin'] } }
+  await cluster.must('n1', { op: 'auth', isFirst: true, changes: [account, tokenFor('shop')] })
+  // The queue would authorize the first write after that change again.
+  await cluster.settled(new Promise((done) => cluster.node('n1').nodeFor(undefined).write(put('first'), 5_000, done)))
+  const command = { op: 'auth', isFirst: false, changes: [{ ...account, name: 'other' }] }
+  const outcome = new Promise((done) => cluster.node('n1').nodeFor(undefined).write(command, 5_000, done))
+  expect(await cluster.settled(outcome)).toMatchObject({ code: 'UNAUTHENTICATED' })
 })

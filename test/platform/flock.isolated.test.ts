@@ -9,7 +9,7 @@ import { skipUnlessLinux } from '../support/systems.ts'
 vi.resetModules()
 const other = await import('../../src/platform/flock.ts')
 
-beforeEach((context) => void skipUnlessLinux(context))
+beforeEach((context) => skipUnlessLinux(context))
 
 test.each([
   ['exclusive', 'exclusive', true],

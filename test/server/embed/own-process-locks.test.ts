@@ -8,11 +8,12 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
-import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { startNode } from '../../../src/index.ts'
 import { withDirectoryLock } from '../../../src/restore/from-directory.ts'
 import { flockDirectory } from '../../../src/platform/flock.ts'
 import { openDataDirectory } from '../../../src/storage/data-directory.ts'
+import { LockMonitor } from '../../../src/storage/lock-monitor.ts'
 import { identity, silent as logger } from '../../storage/support.ts'
 import { skipUnlessLinux } from '../../support/systems.ts'
 
@@ -94,6 +95,24 @@ test.for([
   do expect(flockDirectory(dataDir, 'shared')).toBe('this-thread')
   while (!(await Promise.race([locking, nextTurn(false)])))
   expect(await otherProcess(WITHOUT_FLOCK['koffi is missing'])()).toMatch(/^LOCKED /)
+})
+
+test('a deleted lock file is recreated once, and not after the node has stopped', async () => {
+  const directory = await openDataDirectory({ path: dataDir, identity, logger })
+  onTestFinished(() => directory.close())
+  const lockAgain = vi.fn(directory.lockAgain)
+  const monitor = await LockMonitor.open(join(dataDir, 'LOCK'), lockAgain, logger)
+  rmSync(join(dataDir, 'LOCK'))
+  await monitor.retakeIfLost(AbortSignal.abort())
+  for (const isLost of [true, false]) {
+    expect(await monitor.isLost()).toBe(isLost)
+    expect(await monitor.retakeIfLost(new AbortController().signal)).toBeUndefined()
+  }
+  expect(lockAgain).toHaveBeenCalledOnce()
+})
+
+test('an inspection locks a directory that has no lock file', async () => {
+  expect(await withDirectoryLock(root, async () => flockDirectory(root, 'exclusive'))).toBe('this-thread')
 })
 
 test.for(Object.keys(WITHOUT_FLOCK))('a node starts if %s', async (cause) => {

@@ -45,7 +45,9 @@ it.each([
 ])('returns all %i entries of about %i bytes', async (keys, valueBytes) => {
   await fill(keys, valueBytes)
   const before = await stored()
+  const scans = vi.spyOn(RangeScanner, 'open')
   const { deleted, prev_kvs } = await deleteAll()
+  expect(scans.mock.calls.length > 0).toBe(keys > 1_000)
   expect([deleted, await count()]).toEqual([keys, 0])
   expect(lines(prev_kvs)).toEqual(before)
 })
@@ -94,7 +96,7 @@ it.each([
   const write = vi.spyOn(RequestContext.prototype, 'write').mockImplementationOnce(function (...call) {
     void fill(deleted, 5).then(async () => {
       before = await stored()
-      this.write(...call)
+      return this.write(...call)
     })
   })
   expect(lines((await deleteAll()).prev_kvs)).toEqual(before)

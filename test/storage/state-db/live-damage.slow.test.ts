@@ -116,6 +116,25 @@ it('a log that ends after any earlier batch is never used, also if the later one
   }
 })
 
+it('damage in a log is found among current values that are older than the history', async () => {
+  const { state, where } = await open(0)
+  const writer = new Writer(state)
+  for (let nth = 0; nth < 7; nth++) {
+    await writer.entry([[`key ${nth}`, Buffer.alloc(20_011, 1)]])
+    await state.drain()
+  }
+  writer.compact(state.meta.revision)
+  await state.drain()
+  const path = await logIn(`${where}/records/0-0`)
+  for (const at of [0, 5, 1_001, BLOCK_BYTES + 6, 2 * BLOCK_BYTES - 1]) {
+    await flip(path, at)
+    await expect(state.openSnapshot(), `byte ${at}`).rejects.toThrow('log is corrupt')
+    await flip(path, at)
+  }
+  await fs.appendFile(path, Buffer.alloc(101))
+  expect(await readSnapshot(state)).toBe('read')
+})
+
 it('a copy without the live records of a dropped partition is never used', async () => {
   const { states, state, where } = await open(0, PARTITIONED)
   await fillPartitions(state)
