@@ -40,8 +40,8 @@ export class StateCopies {
       }
     } catch (error) {
       this.#open -= 1
-      const { damage } = this.#states.current
-      if (damage === undefined || error instanceof QuorateError) throw error
+      const damage = error instanceof QuorateError ? undefined : this.#states.current.damage
+      if (damage === undefined) throw error
       const advice = 'Keep it running, so that it can rewrite them, and try again. If this repeats, run quorate doctor.'
       throw new QuorateError('NOT_READY', `On this node, ${damage}. ${advice}`)
     }
