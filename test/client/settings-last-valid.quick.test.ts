@@ -87,6 +87,26 @@ test('the search matches a model, however much of its history each key has lost'
   }
 })
 
+test('a running process and a new one have the same values after any puts and deletions', async () => {
+  const prng = new Prng(casesOf('running and new'))
+  const { writer, put, open } = await start()
+  const names = Array.from({ length: 60 }, (_, at) => `s${at}`)
+  const defaults = Object.fromEntries(names.map((name) => [name, { retry: { times: DEFAULT } }]))
+  const running = await open(defaults)
+  for (let step = 0; step < 7; step++) {
+    const change = (name) => {
+      const [suffix, jsonOf] = prng.pick(KEYS)
+      const json = prng.pick([jsonOf(prng.below(1_200)), jsonOf('many'), jsonOf(undefined), undefined])
+      return json === undefined ? writer.delete(`app/${name}${suffix}`) : put(`app/${name}${suffix}`, json)
+    }
+    await Promise.all(names.map(change))
+    await running.refresh()
+    const started = await open(defaults)
+    expect(running.values, `step ${step}`).toEqual(started.values)
+    await started.close()
+  }
+})
+
 test.each([
   [1, 45],
   [20, 45],

@@ -335,7 +335,8 @@ export class Settings<D extends object> implements AsyncDisposable {
     const unknown = this.#unknown?.takeReport()
     if (unknown !== undefined) this.#supervisor.report(unknown)
     const states = new Map<SettingDefinition, State>()
-    for (const setting of this.#settings) states.set(setting, await this.#stateOf(setting, entries, kind === 'sync'))
+    const changedAt = kind === 'sync' ? NEVER : revision
+    for (const setting of this.#settings) states.set(setting, await this.#stateOf(setting, entries, changedAt))
     for (const problem of this.#problems) this.#supervisor.report(problem)
     this.#problems.clear()
     const previous = this.#values
@@ -350,8 +351,8 @@ export class Settings<D extends object> implements AsyncDisposable {
       for (const listener of this.#listeners) this.#supervisor.notify(listener, values, previous)
   }
 
-  /** `isListed` is true after a full listing, when changes (including the last valid value) may have been missed. */
-  async #stateOf(setting: SettingDefinition, entries: ReadonlyMap<string, Entry>, isListed: boolean): Promise<State> {
+  /** `changedAt` is the revision of the change that is being applied, or NEVER after a full listing. */
+  async #stateOf(setting: SettingDefinition, entries: ReadonlyMap<string, Entry>, changedAt: number): Promise<State> {
     const known = this.#states.get(setting)
     const stored = storedSetting(setting, entries)
     const source = stored && JSON.stringify({ ...stored, text: undefined })
@@ -361,7 +362,9 @@ export class Settings<D extends object> implements AsyncDisposable {
       warnIfRounded(setting, stored, found)
       return { ...kept(found, known), source, storedAt: undefined }
     }
-    const valid = isListed ? await this.#lastValid(setting, stored) : this.#asSubstitute(known)
+    // An older invalid value appears in a listing, or when the key that overrode it is deleted. The value in use is then
+    // not necessarily the one that it replaced.
+    const valid = stored?.revision === changedAt ? this.#asSubstitute(known) : await this.#lastValid(setting, stored)
     const problem =
       stored === undefined
         ? `the setting ${setting.keys[0]} is missing and has no default`
