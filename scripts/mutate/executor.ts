@@ -1,6 +1,6 @@
 // Runs one test file at a time, limits its time and memory, and removes the processes and files that it leaves.
 import { fork, type ChildProcess } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,17 +10,27 @@ import type { RunRequest } from './switching-runner.ts'
 import type { HostResponse } from './vitest-host.ts'
 import type { Workspace } from './workspace.ts'
 
-const POLL_MS = 50
+const POLL_MS = 20
 const MEMORY_MAX_KIB = 3 * 2 ** 20
-/** The host is replaced periodically, because vitest leaks memory with each run. */
-const RUNS_MAX = 200
+/** The host and the test process are replaced periodically, because both leak memory with each run. */
+const PROCESSES_MAX = 200
+const RUNS_MAX = 40
+
+interface TestProcess {
+  /** Resolves with the host's errors once the process has exited. */
+  readonly response: Promise<HostResponse>
+  pid?: number | undefined
+  pool?: string | undefined
+  runs: number
+}
 
 export class Executor {
   readonly #root: string
   readonly #directory: string
   #host: ChildProcess | undefined
   #hostErrors = ''
-  #runs = 0
+  #process: TestProcess | undefined
+  #processes = 0
 
   constructor({ root, scratch }: Workspace) {
     this.#root = root
@@ -28,37 +38,59 @@ export class Executor {
     process.prependListener('exit', () => this.#stopHost())
   }
 
-  /** A run of selected tests stops at the first failure. */
+  /** A run with mutants or selected tests stops at the first failure. */
   async run(request: RunRequest, limits: TimeLimits): Promise<FileRun> {
-    mkdirSync(join(this.#directory, 'tmp'))
-    writeFileSync(join(this.#directory, 'request'), JSON.stringify(request))
-    writeFileSync(join(this.#directory, 'events'), '')
-    const host = (this.#host ??= this.#startHost())
-    const response = new Promise<HostResponse>((resolve) => host.once('message', resolve))
-    // If sending fails, the loop below notices the disconnection.
-    host.send(request.path, () => {})
+    if (request.pool === undefined || request.pool !== this.#process?.pool) await this.#endProcess()
+    const [events, requests] = [join(this.#directory, 'events'), join(this.#directory, 'request')]
+    writeFileSync(events, '')
+    writeFileSync(`${requests}.new`, JSON.stringify(request))
+    renameSync(`${requests}.new`, requests)
+    const tester = (this.#process ??= this.#startProcess(request.path))
 
     const log = new RunLog(limits, performance.now())
     let errors: HostResponse | undefined
-    let failure: FileRun['failure']
-    while (errors === undefined && failure === undefined) {
-      errors = await Promise.race([response, sleep(POLL_MS, undefined)])
-      log.read(readFileSync(join(this.#directory, 'events')), performance.now())
-      if (request.tests !== undefined && log.failedTest !== undefined) failure = log.failedTest
-      else if (errors !== undefined) failure = errors.length > 0 ? log.failure('failed', errors[0]) : undefined
-      else if (!host.connected) failure = log.failure('failed', 'vitest exited')
-      else if (log.isOverdue(performance.now())) failure = log.failure('timed out')
-      else if (residentKiB(log.pid) > MEMORY_MAX_KIB) failure = log.failure('ran out of memory')
+    let breakdown: FileRun['failure']
+    for (let size = 0; !log.hasFinished && breakdown === undefined;) {
+      errors = await Promise.race([tester.response, sleep(POLL_MS, undefined)])
+      const previousSize = size
+      size = statSync(events).size
+      if (size > previousSize) log.read(readFileSync(events), performance.now())
+      if (errors !== undefined || this.#host?.connected !== true)
+        breakdown = log.failure('failed', errors?.[0] ?? 'vitest exited')
+      else if (log.isOverdue(performance.now())) breakdown = log.failure('timed out')
+      else if (residentKiB(log.pid) > MEMORY_MAX_KIB) breakdown = log.failure('ran out of memory')
     }
-    if (log.pid === undefined)
+    tester.pid ??= log.pid
+    if (tester.pid === undefined)
       throw new Error(`vitest did not start ${request.path}: ${errors?.[0] ?? this.#hostErrors}`)
+    const stopsEarly = request.active.length > 0 || request.tests !== undefined
+    const failure = (stopsEarly ? log.failedTest : undefined) ?? breakdown ?? log.otherFailure
     const result = log.result(failure, performance.now())
 
-    this.#kill(log.pid)
-    const isHostReady = host.connected && (await Promise.race([response, sleep(5_000)])) !== undefined
-    if (!isHostReady || ++this.#runs % RUNS_MAX === 0) this.#stopHost()
-    rmSync(join(this.#directory, 'tmp'), { recursive: true, force: true, maxRetries: 5 })
+    // A mutant that was active while modules were loaded may have a lasting effect.
+    const isClean = breakdown === undefined && !request.active.some((id) => result.reachedWhileLoading.includes(id))
+    tester.pool = result.pool
+    if (!isClean || ++tester.runs === RUNS_MAX) await this.#endProcess()
     return result
+  }
+
+  #startProcess(path: string): TestProcess {
+    mkdirSync(join(this.#directory, 'tmp'))
+    const host = (this.#host ??= this.#startHost())
+    const response = new Promise<HostResponse>((resolve) => host.once('message', resolve))
+    // If sending fails, `run` notices the disconnection.
+    host.send(path, () => {})
+    return { response, runs: 0 }
+  }
+
+  async #endProcess(): Promise<void> {
+    if (this.#process === undefined) return
+    const { pid, response } = this.#process
+    this.#process = undefined
+    this.#kill(pid!)
+    const isHostReady = this.#host!.connected && (await Promise.race([response, sleep(5_000)])) !== undefined
+    if (!isHostReady || ++this.#processes % PROCESSES_MAX === 0) this.#stopHost()
+    rmSync(join(this.#directory, 'tmp'), { recursive: true, force: true, maxRetries: 5 })
   }
 
   #startHost(): ChildProcess {

@@ -10,7 +10,7 @@ import { UsageError, type MutantOptions } from './options.ts'
 import { describeMutant, reportOf, summaryOf } from './report.ts'
 import { Schedule, type ScheduledStep } from './schedule.ts'
 import { canCatchMutants, describeTests, isSlow, nearestFirst, type TestFile } from './test-files.ts'
-import { Trial } from './trial.ts'
+import { coveringTests, Trial } from './trial.ts'
 import { createWorkspace, type Workspace } from './workspace.ts'
 
 type Texts = ReadonlyMap<string, string>
@@ -19,6 +19,8 @@ type Changes = ReadonlyMap<string, readonly LineRange[]>
 const RESULTS = '.mutants'
 /** The limit of one test without mutants. vitest's own timeout is shorter, but cannot stop an endless loop. */
 const BASELINE_MS = 600_000
+/** The same with passengers. After it, the baseline runs again without them. */
+const PASSENGERS_MS = 60_000
 const PROGRESS_MS = 15_000
 const SIGNALS_PROCESSES = /process\.kill\((?!process\.pid)|listProcesses/
 
@@ -124,11 +126,20 @@ async function runSchedule(
   clearInterval(timer)
 }
 
+async function runBaseline({ test, passengers }: ScheduledStep, executor: Executor, findings: Findings): Promise<void> {
+  const { path } = test
+  const active = passengers.map(({ id }) => id)
+  const shared = active.length === 0 ? undefined : await executor.run({ path, active }, () => PASSENGERS_MS)
+  if (shared === undefined || shared.failure !== undefined)
+    return findings.addBaseline(test, await executor.run({ path, active: [] }, () => BASELINE_MS))
+  findings.addBaseline(test, shared)
+  for (const id of active) if (coveringTests(shared, [id]).length > 0) findings.addOutcome(id, test, { kind: 'passed' })
+}
+
 async function runStep(step: ScheduledStep, executor: Executor, findings: Findings): Promise<void> {
-  const { kind, test, mutants, expectsPass } = step
-  if (kind === 'baseline')
-    return findings.addBaseline(test, await executor.run({ path: test.path, active: [] }, () => BASELINE_MS))
-  const trial = new Trial(executor.run.bind(executor), test.path, findings.baselineOf(test)!, expectsPass)
+  const { kind, test, mutants } = step
+  if (kind === 'baseline') return runBaseline(step, executor, findings)
+  const trial = new Trial(executor.run.bind(executor), test.path, findings.baselineOf(test)!)
   for await (const [id, outcome] of trial.outcomesOf(mutants.map((mutant) => mutant.id))) {
     findings.addOutcome(id, test, outcome)
     if (outcome.kind === 'caught')

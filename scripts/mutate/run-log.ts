@@ -1,5 +1,5 @@
 // Follows the events of a running test file, to tell whether it hangs and what its result is.
-import type { RunEvent, TestRecord } from './switching-runner.ts'
+import type { FileFacts, RunEvent, TestRecord } from './switching-runner.ts'
 
 export interface RunFailure {
   readonly kind: 'failed' | 'timed out' | 'ran out of memory'
@@ -9,10 +9,8 @@ export interface RunFailure {
   readonly started: readonly string[]
 }
 
-export interface FileRun {
+export interface FileRun extends FileFacts {
   readonly tests: readonly TestRecord[]
-  /** The mutants reached while loading modules and in the hooks of suites. They can affect every test. */
-  readonly reachedOutsideTests: readonly string[]
   /** The time outside tests, once the modules are loaded. */
   readonly hooksMs: number
   readonly failure: RunFailure | undefined
@@ -27,12 +25,15 @@ const LOADING_MS = 120_000
 export class RunLog {
   pid: number | undefined
   failedTest: RunFailure | undefined
+  /** An error in a hook of a suite, while loading, or in the background. */
+  otherFailure: RunFailure | undefined
+  hasFinished = false
   readonly #limits: TimeLimits
   readonly #tests: TestRecord[] = []
   /** The names of the running tests, by id. */
   readonly #running = new Map<string, string>()
   readonly #started: string[] = []
-  #reachedOutsideTests: readonly string[] = []
+  #facts: FileFacts = { reachedOutsideTests: [], reachedWhileLoading: [] }
   #bytesRead = 0
   #loadedAt: number | undefined
   #lastEventAt: number
@@ -69,7 +70,9 @@ export class RunLog {
         if (event.test.hasFailed) this.failedTest ??= this.failure('failed', event.test.name)
         break
       case 'finished':
-        this.#reachedOutsideTests = event.reachedOutsideTests
+        this.hasFinished = true
+        this.#facts = event.facts
+        if (event.error !== undefined) this.otherFailure = this.failure('failed', event.error)
     }
   }
 
@@ -87,6 +90,6 @@ export class RunLog {
   result(failure: RunFailure | undefined, now: number): FileRun {
     const testsMs = this.#tests.reduce((sum, { ms }) => sum + ms, 0)
     const hooksMs = Math.max(0, Math.round(now - (this.#loadedAt ?? now) - testsMs))
-    return { tests: this.#tests, reachedOutsideTests: this.#reachedOutsideTests, hooksMs, failure }
+    return { ...this.#facts, tests: this.#tests, hooksMs, failure }
   }
 }

@@ -10,8 +10,8 @@ export interface ScheduledStep {
   readonly kind: 'baseline' | 'trial'
   readonly test: TestFile
   readonly mutants: readonly Mutant[]
-  /** Whether the mutants have already passed several other files. */
-  readonly expectsPass: boolean
+  /** Likely survivors that are active during a baseline. If it passes, they need no run of their own. */
+  readonly passengers: readonly Mutant[]
 }
 
 export interface MutantStatus {
@@ -26,113 +26,139 @@ interface Proposal {
   readonly mutant: Mutant
   readonly test: TestFile
   readonly totalMs: number
+  /** A running step may catch the mutant, or give it a better choice. */
+  readonly isSpeculative: boolean
 }
 
 const STARTUP_MS = 1_000
 /** A baseline serves all mutants, so the one that asked for it is charged no more than this. */
 const BASELINE_CHARGE_MS = 4_000
 /** A mutant that has passed this many files will probably pass the next, so it shares its runs with others. */
-const PASSES_BEFORE_SHARING = 2
+const PASSES_BEFORE_SHARING = 4
+/** It then waits until the others have had this much time, because each latecomer needs those runs again. */
+const GATHERING_MS = 45_000
 /** Mutants that are closer could hide each other's effect. */
 const LINES_APART = 20
+/** A passenger could keep a test from reaching another mutant, so the nearest files of each mutant carry none. */
+const NEAR_FILES = 8
 
 const areApart = (a: Mutant, b: Mutant): boolean =>
   a.file !== b.file ||
   Math.max(a.location.start.line - b.location.end.line, b.location.start.line - a.location.end.line) >= LINES_APART
 
+/** What a mutant has tried, and what it still can. */
+interface Prospects {
+  /** The positions of its test files, nearest first, from 1. */
+  readonly ranks: ReadonlyMap<TestFile, number>
+  /** The expected time of each file that may still catch it, nearest first. */
+  readonly remainingMs: Map<TestFile, number>
+  readonly passed: Set<TestFile>
+  spentMs: number
+}
+
 export class Schedule {
-  readonly #candidates: ReadonlyMap<Mutant, readonly TestFile[]>
   readonly #findings: Findings
-  readonly #spentMs = new Map<Mutant, number>()
+  readonly #prospects = new Map<Mutant, Prospects>()
   readonly #running = new Set<ScheduledStep>()
 
   /** `candidates` has the test files that import each mutant, nearest first. */
   constructor(candidates: ReadonlyMap<Mutant, readonly TestFile[]>, findings: Findings) {
-    this.#candidates = candidates
     this.#findings = findings
-    for (const mutant of candidates.keys()) this.#spentMs.set(mutant, this.#passesOf(mutant) * STARTUP_MS)
+    for (const [mutant, tests] of candidates) {
+      const ranks = new Map(tests.map((test, at) => [test, at + 1]))
+      const prospects: Prospects = { ranks, remainingMs: new Map(), passed: new Set(), spentMs: 0 }
+      for (const test of tests) this.#update(mutant, prospects, test)
+      prospects.spentMs = prospects.passed.size * STARTUP_MS
+      this.#prospects.set(mutant, prospects)
+    }
   }
 
   /** Returns nothing if all remaining steps are running, or depend on one that is. */
   take(): ScheduledStep | undefined {
-    const busy = new Set([...this.#running].flatMap(({ mutants }) => mutants))
-    const open = [...this.#candidates.keys()].filter(({ id }) => this.#findings.catchOf(id) === undefined)
+    const open = [...this.#prospects.keys()].filter(({ id }) => this.#findings.catchOf(id) === undefined)
     const proposals = open.flatMap((mutant) => this.#proposalOf(mutant) ?? [])
-    proposals.sort((a, b) => Number(busy.has(a.mutant)) - Number(busy.has(b.mutant)) || a.totalMs - b.totalMs)
+    proposals.sort((a, b) => Number(a.isSpeculative) - Number(b.isSpeculative) || a.totalMs - b.totalMs)
     if (proposals.length === 0) return undefined
     const { mutant, test } = proposals[0]!
     const kind = this.#findings.baselineOf(test) === undefined ? 'baseline' : 'trial'
-    const expectsPass = this.#expectsPass(mutant)
-    const mutants = kind === 'trial' && expectsPass ? this.#groupOf(mutant, open, test) : [mutant]
-    const step: ScheduledStep = { kind, test, mutants, expectsPass }
+    const mutants = kind === 'trial' && this.#expectsPass(mutant) ? this.#groupOf([mutant, ...open], test) : [mutant]
+    const isNear = open.some((other) => (this.#prospects.get(other)!.ranks.get(test) ?? Infinity) <= NEAR_FILES)
+    const passengers = kind === 'baseline' && !isNear ? this.#groupOf(open, test) : []
+    const step: ScheduledStep = { kind, test, mutants, passengers }
     this.#running.add(step)
     return step
   }
 
+  /** Call it after the results of the step have been added to the findings. */
   finish(step: ScheduledStep, ms: number): void {
     this.#running.delete(step)
     const chargeMs = step.kind === 'baseline' ? Math.min(ms, BASELINE_CHARGE_MS) : ms / step.mutants.length
-    for (const mutant of step.mutants) this.#spentMs.set(mutant, this.#spentMs.get(mutant)! + chargeMs)
+    for (const mutant of step.mutants) this.#prospects.get(mutant)!.spentMs += chargeMs
+    for (const [mutant, prospects] of this.#prospects)
+      if (prospects.remainingMs.has(step.test)) this.#update(mutant, prospects, step.test)
   }
 
   statuses(): MutantStatus[] {
-    return [...this.#candidates].map(([mutant, tests]) => {
-      const passed = this.#passesOf(mutant)
+    return [...this.#prospects].map(([mutant, { remainingMs, passed: files }]) => {
+      const [passed, remaining] = [files.size, remainingMs.size]
       if (this.#findings.catchOf(mutant.id) !== undefined) return { mutant, passed, remaining: 0, verdict: 'caught' }
-      const remaining = tests.filter((test) => this.#mayCatch(mutant, test)).length
       if (remaining > 0) return { mutant, passed, remaining, verdict: 'unfinished' }
       return { mutant, passed, remaining, verdict: passed > 0 ? 'survived' : 'not covered' }
     })
   }
 
-  /** The cost of a file is its expected time, multiplied by its rank. */
+  #update(mutant: Mutant, { passed, remainingMs }: Prospects, test: TestFile): void {
+    if (this.#findings.hasPassed(mutant.id, test)) passed.add(test)
+    const ms = passed.has(test) ? undefined : this.#expectedMs(mutant, test)
+    if (ms === undefined) remainingMs.delete(test)
+    else remainingMs.set(test, ms)
+  }
+
+  /** Returns undefined if the file is known not to reach the mutant. */
+  #expectedMs(mutant: Mutant, test: TestFile): number | undefined {
+    const baseline = this.#findings.baselineOf(test)
+    // These guesses are high, because the file must run twice and may not reach the mutant.
+    if (baseline === undefined) return LONG.includes(test.path) ? 120_000 : isSlow(test.path) ? 20_000 : 6_000
+    const tests = coveringTests(baseline, [mutant.id])
+    if (tests.length === 0) return undefined
+    const totalMs = tests.reduce((sum, { ms }) => sum + ms, baseline.hooksMs)
+    // A trial ends at the first failure, which is usually early.
+    return STARTUP_MS + totalMs / Math.sqrt(tests.length)
+  }
+
+  /** The cost of a file is its expected time, multiplied by the square of its rank. */
   #proposalOf(mutant: Mutant): Proposal | undefined {
+    const { ranks, remainingMs, spentMs } = this.#prospects.get(mutant)!
     let best: Proposal | undefined
     let bestCost = Infinity
-    for (const [at, test] of this.#candidates.get(mutant)!.entries()) {
-      if (STARTUP_MS * (at + 1) >= bestCost) break
-      const ms = this.#canTry(mutant, test) ? this.#expectedMs(mutant, test) : Infinity
-      if (ms * (at + 1) >= bestCost) continue
-      bestCost = ms * (at + 1)
-      best = { mutant, test, totalMs: this.#spentMs.get(mutant)! + ms }
+    let isSpeculative = [...this.#running].some(({ mutants }) => mutants.includes(mutant))
+    for (const [test, ms] of remainingMs) {
+      const weight = ranks.get(test)! ** 2
+      if (STARTUP_MS * weight >= bestCost) break
+      if (ms * weight >= bestCost) continue
+      if (this.#canTry(mutant, test)) {
+        bestCost = ms * weight
+        best = { mutant, test, totalMs: spentMs + ms + (this.#expectsPass(mutant) ? GATHERING_MS : 0), isSpeculative }
+      } else isSpeculative = true
     }
     return best
   }
 
-  #expectedMs(mutant: Mutant, test: TestFile): number {
-    const baseline = this.#findings.baselineOf(test)
-    if (baseline !== undefined)
-      return coveringTests(baseline, [mutant.id]).reduce((sum, { ms }) => sum + ms, STARTUP_MS + baseline.hooksMs)
-    // These guesses are high, because the file must run twice and may not reach the mutant.
-    if (LONG.includes(test.path)) return 120_000
-    return isSlow(test.path) ? 20_000 : 6_000
-  }
-
-  #groupOf(first: Mutant, others: readonly Mutant[], test: TestFile): Mutant[] {
-    const group = [first]
-    for (const other of others.filter((mutant) => this.#canTry(mutant, test) && this.#expectsPass(mutant)))
+  #groupOf(mutants: readonly Mutant[], test: TestFile): Mutant[] {
+    const group: Mutant[] = []
+    for (const other of mutants.filter((mutant) => this.#expectsPass(mutant) && this.#canTry(mutant, test)))
       if (group.every((member) => areApart(member, other))) group.push(other)
     return group
   }
 
   #expectsPass(mutant: Mutant): boolean {
-    return this.#passesOf(mutant) >= PASSES_BEFORE_SHARING
-  }
-
-  #passesOf(mutant: Mutant): number {
-    return this.#candidates.get(mutant)!.filter((test) => this.#findings.hasPassed(mutant.id, test)).length
-  }
-
-  #mayCatch({ id }: Mutant, test: TestFile): boolean {
-    if (this.#findings.hasPassed(id, test)) return false
-    const baseline = this.#findings.baselineOf(test)
-    return baseline === undefined || coveringTests(baseline, [id]).length > 0
+    return this.#prospects.get(mutant)!.passed.size >= PASSES_BEFORE_SHARING
   }
 
   #canTry(mutant: Mutant, test: TestFile): boolean {
     const isTaken = [...this.#running].some(
       (step) => step.test === test && (step.kind === 'baseline' || step.mutants.includes(mutant)),
     )
-    return !isTaken && this.#mayCatch(mutant, test)
+    return !isTaken && this.#prospects.get(mutant)!.remainingMs.has(test)
   }
 }

@@ -1,5 +1,5 @@
-// A process that keeps vitest and its transformed modules loaded. For each message, it runs one test file in a new
-// child process, and responds with the errors that occurred outside its tests.
+// A process that keeps vitest and its transformed modules loaded. For each message, it starts a test process with
+// that file. When the process has exited, it responds with the errors that vitest has seen outside the tests.
 import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { createVitest } from 'vitest/node'

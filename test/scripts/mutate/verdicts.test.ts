@@ -14,27 +14,34 @@ const runReaching = (reached) => ({
     { id: 'second', ms: 1, reached },
   ],
   reachedOutsideTests: [],
+  reachedWhileLoading: [],
+  pool: 'unit',
   hooksMs: 0,
 })
 
-async function outcomesOf(mutants, fails, { kind = 'failed', expectsPass = false, hidden = '' } = {}) {
+async function outcomesOf(mutants, fails, { kind = 'failed', hidden = '', loaded = [] } = {}) {
   let runs = 0
-  const run = async ({ active, tests }) => ({
-    ...runReaching(mutants.filter((id) => id !== hidden)),
-    failure: fails({ active, tests, runs: ++runs }) ? { kind, started: tests } : undefined,
+  const run = async ({ active, tests, pool }) => ({
+    ...runReaching(mutants.filter((id) => id !== hidden || pool === undefined)),
+    failure: fails({ active, tests, pool, runs: ++runs }) ? { kind, started: tests } : undefined,
   })
   const kinds = {}
-  for await (const [id, outcome] of new Trial(run, 'file', runReaching(mutants), expectsPass).outcomesOf(mutants))
-    kinds[id] = outcome.kind
+  const baseline = { ...runReaching(mutants), reachedWhileLoading: loaded }
+  for await (const [id, outcome] of new Trial(run, 'file', baseline).outcomesOf(mutants)) kinds[id] = outcome.kind
   return { ...kinds, runs }
 }
+
+const failsInNewProcess = ({ active, pool }) => active.length > 0 && pool === undefined
 
 it.each([
   ['with the mutant', 'caught', ({ active }) => active.length > 0, {}],
   ['always', 'unreliable', () => true, {}],
   ['without an earlier test', 'passed', ({ tests }) => !tests.includes('first'), {}],
   ['once, by a timeout', 'passed', ({ runs }) => runs === 1, { kind: 'timed out' }],
-  ['once, for a likely survivor', 'passed', ({ runs }) => runs === 1, { expectsPass: true }],
+  ['once', 'passed', ({ runs }) => runs === 1, {}],
+  ['in a used process', 'passed', ({ pool }) => pool !== undefined, {}],
+  ['with a mutant that a used process does not reach', 'caught', failsInNewProcess, { hidden: 'a' }],
+  ['with a mutant that acts while loading', 'caught', failsInNewProcess, { loaded: ['a'] }],
 ])('a test that fails %s gives the outcome %s', async (_, a, fails, options) => {
   expect(await outcomesOf(['a'], fails, options)).toMatchObject({ a })
 })
@@ -49,6 +56,38 @@ it('a group passes in one run, except for mutants that it did not reach', async 
 it('only the mutant that fails alone is caught', async () => {
   const outcomes = await outcomesOf(['a', 'b', 'c'], ({ active }) => active.length > 1 || active.includes('b'))
   expect(outcomes).toMatchObject({ a: 'passed', b: 'caught', c: 'passed' })
+})
+
+it('a group that fails is bisected with only the failing test', async () => {
+  const mutants = [...'abcdefghi']
+  const baseline = { ...runReaching(mutants), tests: ['long', 'short'].map((id) => ({ id, ms: 1, reached: mutants })) }
+  for (const culprit of mutants) {
+    const longRuns = []
+    const run = async ({ active, tests }) => {
+      if (tests.includes('long')) longRuns.push(active.length)
+      return { ...baseline, failure: active.includes(culprit) ? { kind: 'failed', started: tests } : undefined }
+    }
+    const caught = []
+    for await (const [id, { kind }] of new Trial(run, 'file', baseline).outcomesOf(mutants))
+      if (kind !== 'passed') caught.push(id)
+    expect([caught, longRuns]).toEqual([[culprit], [9, 8]])
+  }
+})
+
+it('likely survivors are active during the baselines of distant files only', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-findings-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const mutant = { id: 'a', file: 'f', location: { start: { line: 1 }, end: { line: 1 } } }
+  const tests = [...'0123456789'].map((path) => ({ path, version: path, distances: new Map([['f', 1]]) }))
+  const findings = new Findings(directory, [mutant], tests)
+  const schedule = new Schedule(new Map([[mutant, tests]]), findings)
+  const shared = []
+  for (let step; (step = schedule.take()); schedule.finish(step, 0)) {
+    if (step.kind === 'baseline') findings.addBaseline(step.test, runReaching(['a']))
+    else findings.addOutcome('a', step.test, { kind: 'passed' })
+    if (step.passengers.length > 0) shared.push(step.test.path)
+  }
+  expect(shared).toEqual(['8', '9'])
 })
 
 it('a test is overdue after its own limit', () => {
@@ -89,8 +128,8 @@ it('distant survivors share runs, and a later run tries them only on changed tes
     ).toBe('survived,survived,survived,caught,not covered')
     return trials
   }
-  expect(trialsOf(['x', 'y', 'z'])).toContain('z: a,b')
+  expect(trialsOf([...'vwxyz'])).toContain('z: a,b')
   appendFileSync(join(directory, 'passes.jsonl'), '\n["incompl')
-  expect(trialsOf(['x', 'y', 'z2'])).toEqual(['z2: a,b', 'z2: near'])
-  expect(trialsOf(['x', 'y', 'z2'])).toEqual([])
+  expect(trialsOf([...'vwxy', 'z2'])).toEqual(['z2: a,b', 'z2: near'])
+  expect(trialsOf([...'vwxy', 'z2'])).toEqual([])
 })
