@@ -41,6 +41,11 @@ export class Findings {
     return this.#passes.has(mutant + test.version)
   }
 
+  /** Includes test files that have changed since, or that this run does not select. */
+  passCountOf(mutant: string): number {
+    return [...this.#passes.keys()].filter((key) => key.startsWith(mutant)).length
+  }
+
   addBaseline(test: TestFile, run: FileRun): void {
     const failed = run.tests.find(({ hasFailed }) => hasFailed)
     if (run.failure !== undefined) this.unreliable.set(test.path, describe(run.failure))

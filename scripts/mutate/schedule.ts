@@ -39,7 +39,7 @@ const PASSES_BEFORE_SHARING = 4
 const GATHERING_MS = 45_000
 /** Mutants that are closer could hide each other's effect. */
 const LINES_APART = 20
-/** A passenger could keep a test from reaching another mutant, so the nearest files of each mutant carry none. */
+/** A passenger could keep a test from reaching another mutant, so the nearest files of an untried one carry none. */
 const NEAR_FILES = 8
 
 const areApart = (a: Mutant, b: Mutant): boolean =>
@@ -53,6 +53,8 @@ interface Prospects {
   /** The expected time of each file that may still catch it, nearest first. */
   readonly remainingMs: Map<TestFile, number>
   readonly passed: Set<TestFile>
+  /** The number of other files that it has passed in earlier runs. */
+  passedBefore: number
   spentMs: number
 }
 
@@ -66,8 +68,9 @@ export class Schedule {
     this.#findings = findings
     for (const [mutant, tests] of candidates) {
       const ranks = new Map(tests.map((test, at) => [test, at + 1]))
-      const prospects: Prospects = { ranks, remainingMs: new Map(), passed: new Set(), spentMs: 0 }
+      const prospects: Prospects = { ranks, remainingMs: new Map(), passed: new Set(), passedBefore: 0, spentMs: 0 }
       for (const test of tests) this.#update(mutant, prospects, test)
+      prospects.passedBefore = findings.passCountOf(mutant.id) - prospects.passed.size
       prospects.spentMs = prospects.passed.size * STARTUP_MS
       this.#prospects.set(mutant, prospects)
     }
@@ -82,7 +85,9 @@ export class Schedule {
     const { mutant, test } = proposals[0]!
     const kind = this.#findings.baselineOf(test) === undefined ? 'baseline' : 'trial'
     const mutants = kind === 'trial' && this.#expectsPass(mutant) ? this.#groupOf([mutant, ...open], test) : [mutant]
-    const isNear = open.some((other) => (this.#prospects.get(other)!.ranks.get(test) ?? Infinity) <= NEAR_FILES)
+    const isNear = open.some(
+      (other) => !this.#expectsPass(other) && (this.#prospects.get(other)!.ranks.get(test) ?? Infinity) <= NEAR_FILES,
+    )
     const passengers = kind === 'baseline' && !isNear ? this.#groupOf(open, test) : []
     const step: ScheduledStep = { kind, test, mutants, passengers }
     this.#running.add(step)
@@ -152,7 +157,8 @@ export class Schedule {
   }
 
   #expectsPass(mutant: Mutant): boolean {
-    return this.#prospects.get(mutant)!.passed.size >= PASSES_BEFORE_SHARING
+    const { passed, passedBefore } = this.#prospects.get(mutant)!
+    return passed.size + passedBefore >= PASSES_BEFORE_SHARING
   }
 
   #canTry(mutant: Mutant, test: TestFile): boolean {

@@ -74,13 +74,13 @@ it('a group that fails is bisected with only the failing test', async () => {
   }
 })
 
-it('likely survivors are active during the baselines of distant files only', () => {
+it('likely survivors are active during a baseline, unless the file is near an untried mutant', () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-findings-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
-  const mutant = { id: 'a', file: 'f', location: { start: { line: 1 }, end: { line: 1 } } }
+  const mutants = ['a', 'unreached'].map((id) => ({ id, file: id, location: { start: { line: 1 }, end: { line: 1 } } }))
   const tests = [...'0123456789'].map((path) => ({ path, version: path, distances: new Map([['f', 1]]) }))
-  const findings = new Findings(directory, [mutant], tests)
-  const schedule = new Schedule(new Map([[mutant, tests]]), findings)
+  const findings = new Findings(directory, mutants, tests)
+  const schedule = new Schedule(new Map(mutants.map((mutant) => [mutant, tests])), findings)
   const shared = []
   for (let step; (step = schedule.take()); schedule.finish(step, 0)) {
     if (step.kind === 'baseline') findings.addBaseline(step.test, runReaching(['a']))
