@@ -151,28 +151,23 @@ export class PeerProgress {
   }
 
   /**
-   * Records that the peer rejected an append after `index`, and that its log may match at `hintIndex`. Returns whether
-   * anything changed.
+   * Records that the peer rejected an append after `index`, and that its log may match at `hintIndex`.
    *
    * The match index decreases only if the peer rejects an entry that it had acknowledged, which means that the entry
    * was lost. A lost entry must not count as a replica and must be sent again. A late duplicate of an old rejection has
    * the same effect and costs one probe. This is safe, because the commit index never decreases.
    */
-  recordRejection(index: LogIndex, hintIndex: LogIndex): boolean {
+  recordRejection(index: LogIndex, hintIndex: LogIndex): void {
     const state = this.#state
-    if (state.kind === 'snapshot') return false
-    if (state.kind === 'replicate') {
-      this.becomeProbe()
-      return true
-    }
-    if (index !== this.#nextIndex - 1) return false // A response to an earlier probe.
+    if (state.kind === 'snapshot') return
+    if (state.kind === 'replicate') return this.becomeProbe()
+    if (index !== this.#nextIndex - 1) return // A response to an earlier probe.
     const isLoss = index > 0 && index === this.#matchIndex
     const nextIndex = Math.max(1, Math.min(index, hintIndex + 1))
     if (isLoss) this.#matchIndex = nextIndex - 1
     this.#nextIndex = Math.max(nextIndex, this.#matchIndex + 1)
     state.isSent = false
     state.hasSentEntries = false
-    return true
   }
 
   /**

@@ -64,6 +64,25 @@ describe('progress', () => {
     expect(progress.wantsAppend(9)).toBe(true)
   })
 
+  test('an append has entries only if the window has room, or no probe has had them', () => {
+    const progress = replicating(4)
+    const accepts = []
+    for (const step of [
+      () => progress.recordAppend({ term: 1, index: 5 }, 1, 99),
+      () => progress.recordAppend({ term: 1, index: 6 }, 1, 1),
+      () => progress.becomeProbe(),
+      () => progress.recordAppend({ term: 1, index: 4 }, 0, 0),
+      () => progress.recordAppend({ term: 1, index: 5 }, 1, 99),
+      () => progress.recordRejection(4, 2),
+      () => progress.becomeSnapshot(),
+      () => progress.recordRejection(2, 1),
+    ]) {
+      step()
+      accepts.push(progress.acceptsEntries)
+    }
+    expect(accepts).toEqual([true, false, true, true, false, true, false, false])
+  })
+
   test('an unreachable peer is probed from its match', () => {
     const progress = replicating(4)
     progress.recordAppend({ term: 1, index: 8 }, 4, 10)
@@ -88,7 +107,7 @@ describe('progress', () => {
   test('the next index stays above the match index, and late rejections do not undo a match', () => {
     const progress = replicating(6)
     progress.becomeProbe()
-    expect(progress.recordRejection(3, 1)).toBe(false)
+    progress.recordRejection(3, 1)
     expect([progress.matchIndex, progress.nextIndex]).toEqual([6, 7])
     progress.recordAccept(2)
     expect(progress.matchIndex).toBe(6)
