@@ -222,6 +222,16 @@ describe('a stream of entries', () => {
     expect(fixture.state.openViews).toBe(0)
   })
 
+  it('fails instead of changing its revision if a new state has compacted it', async () => {
+    const fixture = new Bench()
+    fixture.state.change(['a', 'old'])
+    const stream = fixture.stream()
+    fixture.state = new FakeHistory()
+    for (const value of ['old', 'new']) fixture.state.change(['a', value])
+    fixture.state.compact(3)
+    await expect(stream.next()).rejects.toMatchObject({ code: 'COMPACTED' })
+  })
+
   it('is rejected when too many are open, until one is closed', async () => {
     const fixture = new Bench()
     const streams = Array.from({ length: LIMITS.openListingsMax }, () => fixture.stream())
