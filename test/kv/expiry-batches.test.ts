@@ -1,0 +1,23 @@
+// One `expire` command names at most `expireMax` leases and sessions together, and the next one continues.
+import { expect, test } from 'vitest'
+import { KV_LIMITS } from '../../src/kv/limits.ts'
+import { sequencesOf } from '../support/combinations.ts'
+import { Replica } from './replica.ts'
+
+const MAX = KV_LIMITS.expireMax
+const idsOf = (count) => Array.from({ length: count }, (_, at) => (at + 1).toString(16).padStart(16, '0'))
+
+test.each(sequencesOf([0, 1, MAX - 1, MAX, MAX + 1], 2))('%i leases and %i sessions', (leases, sessions) => {
+  const replica = new Replica()
+  replica.entry([
+    ...idsOf(leases).map((lease) => ({ op: 'lease-grant', lease, ttlMs: 1_000 })),
+    ...idsOf(sessions).map((session) => ({ op: 'session-open', session, ttlMs: 1_000 })),
+  ])
+  expect(replica.coordination.due(999)).toBeUndefined()
+  for (let left = leases + sessions; left > 0; left -= MAX) {
+    const due = replica.coordination.due(1_000)
+    expect(due.leases.length + due.sessions.length).toBe(Math.min(left, MAX))
+    replica.entry([due], 1_000)
+  }
+  expect(replica.coordination.due(1_000)).toBeUndefined()
+})
