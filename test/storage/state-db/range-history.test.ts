@@ -20,7 +20,10 @@ async function allChanges(view, query) {
   const all = []
   let below = query.below ?? { revision: view.revision + 1, sub: 0 }
   for (;;) {
-    const page = await view.changes({ since: 0, bytesMax: 1e6, ...query, below })
+    const page = await view.changes({ since: 0, ...query, below })
+    const bytes = page.records.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0)
+    if (page.records.length > 1) expect(bytes).toBeLessThanOrEqual(query.bytesMax)
+    expect(page.records.length).toBeLessThanOrEqual(query.recordsMax)
     all.push(...page.records.map((record) => shown(record, textOf(record))))
     if (!page.isMore) return all
     expect(page.records.length).toBeGreaterThan(0)
@@ -76,12 +79,12 @@ describe.each(FIXTURES)('the history of a range, %s', (_name, makeFixture) => {
       // Writes continue while the view is read.
       await write()
       for (const [nth, range] of wanted.entries()) {
-        const recordsMax = prng.pick([1, 3, 100])
-        expect(await allChanges(view, { range, recordsMax })).toEqual(before[nth])
+        const limits = { range, recordsMax: prng.pick([1, 3, 100]), bytesMax: prng.pick([1, prng.below(60), 1e6]) }
+        expect(await allChanges(view, limits)).toEqual(before[nth])
         const since = Math.max(0, view.revision - prng.below(30))
-        expect(await allChanges(view, { range, recordsMax, since })).toEqual(expected(range, since))
+        expect(await allChanges(view, { ...limits, since })).toEqual(expected(range, since))
         const below = { revision: view.revision - prng.below(10), sub: prng.below(3) }
-        expect(await allChanges(view, { range, recordsMax, below })).toEqual(expected(range, 0, below))
+        expect(await allChanges(view, { ...limits, below })).toEqual(expected(range, 0, below))
       }
       await view.close()
     }

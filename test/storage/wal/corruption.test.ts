@@ -158,6 +158,23 @@ describe('corruption of whole files', () => {
     )
   })
 
+  test('rejects a segment that continues other entries with the same write numbers', async () => {
+    const [own, other] = [new SimulatedFileSystem(), new SimulatedFileSystem()]
+    for (const [copy, salt] of [[own, 'a'] as const, [other, 'b'] as const]) {
+      const append = async (log) => {
+        for (const first of [1, 4])
+          await log.append(
+            write({ hardState: hardState(1), entries: entries(first, first + 2, 1, { bytes: 2_000, salt }) }),
+          )
+      }
+      await withLog(copy, append, { ...options, seed: 'equal epochs' })
+    }
+    const [first, last] = [framesOf(own)[0]!.path, framesOf(own).at(-1)!.path]
+    expect(last).not.toBe(first)
+    own.plant(last, other.content(last))
+    expect(await outcomeOf(own)).toMatchObject({ kind: 'refused', error: { file: first } })
+  })
+
   test('names the needed segment whose start frame is corrupt, not its successor', async () => {
     const needed = new SimulatedFileSystem()
     await withLog(needed, (log) => runHistory(log, HISTORY.slice(0, 7)), options)
