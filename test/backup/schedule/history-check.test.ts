@@ -111,6 +111,19 @@ describe('a node that takes the duty', () => {
     expect(basesIn(bucket)).toBe(bases)
   })
 
+  it('stops at an old segment of a clone, because it overlaps another', async () => {
+    const segments = Array(17).fill('d')
+    const bucket = await bucketOf(['a', 'b', 'xy', ...segments].join(' '))
+    bucket.objects.set(...[...(await bucketOf('a b c')).objects].at(-1))
+    const names = namesIn(bucket)
+    await expectStopped(
+      bucket,
+      await start(bucket, await sourceOf(`abxy${segments.join('')}`)),
+      /entry 3 differs/,
+      names,
+    )
+  })
+
   it('catches up before it concludes that the backups are ahead, and concludes nothing if it cannot', async () => {
     const bucket = await bucketOf('a bcd')
     const source = await sourceOf('ab')
