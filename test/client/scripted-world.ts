@@ -53,7 +53,7 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
       'quorate-node': node,
       'quorate-term': '1',
       'quorate-leader': world.leader,
-      'quorate-store': 'main 1',
+      'quorate-store': world.store,
       'quorate-revision': '42',
       'quorate-create-revision': '42',
       'quorate-key-version': '1',
@@ -144,6 +144,8 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     client,
     clock,
     leader: nodes[0],
+    /** The name and ID of the store. */
+    store: 'main 1',
     reconnectWindowMs: 0,
     hasHeartbeats: true,
     /** A gateway responds to these requests with 404. */
