@@ -8,6 +8,8 @@ import type { TestFile } from './test-files.ts'
 import type { TrialOutcome } from './trial.ts'
 
 const describe = ({ kind, detail }: RunFailure): string => `${kind}: ${detail}`
+const passKey = (mutant: string, { version, isWhole }: TestFile): string =>
+  `${mutant}${version}${isWhole === true ? ' whole' : ''}`
 
 export class Findings {
   /** The failures without mutants, by test file. The next run tries these files again. */
@@ -15,7 +17,7 @@ export class Findings {
   readonly #baselines: SavedResults<FileRun>
   readonly #catches: SavedResults<string>
   readonly #passes: SavedResults<true>
-  readonly #baselineKeys = new Map<TestFile, string>()
+  readonly #baselineKeys = new Map<string, string>()
 
   constructor(directory: string, mutants: readonly Mutant[], tests: readonly TestFile[]) {
     this.#baselines = new SavedResults(join(directory, 'baselines.jsonl'))
@@ -24,12 +26,12 @@ export class Findings {
     // A baseline has the coverage of only those mutants that were compiled in.
     for (const test of tests) {
       const reachable = mutants.filter(({ file }) => test.distances.has(file))
-      this.#baselineKeys.set(test, digest(test.version, ...reachable.map(({ id }) => id)))
+      this.#baselineKeys.set(test.path, digest(test.version, ...reachable.map(({ id }) => id)))
     }
   }
 
   baselineOf(test: TestFile): FileRun | undefined {
-    return this.#baselines.get(this.#baselineKeys.get(test)!)
+    return this.#baselines.get(this.#baselineKeys.get(test.path)!)
   }
 
   /** Describes the failure that caught the mutant. */
@@ -38,7 +40,7 @@ export class Findings {
   }
 
   hasPassed(mutant: string, test: TestFile): boolean {
-    return this.#passes.has(mutant + test.version)
+    return this.#passes.has(passKey(mutant, test))
   }
 
   /** Includes test files that have changed since, or that this run does not select. */
@@ -50,13 +52,13 @@ export class Findings {
     const failed = run.tests.find(({ hasFailed }) => hasFailed)
     if (run.failure !== undefined) this.unreliable.set(test.path, describe(run.failure))
     else if (failed !== undefined) this.unreliable.set(test.path, `failed: ${failed.name}`)
-    this.#keep(test, this.#baselines, this.#baselineKeys.get(test)!, run)
+    this.#keep(test, this.#baselines, this.#baselineKeys.get(test.path)!, run)
   }
 
   addOutcome(mutant: string, test: TestFile, outcome: TrialOutcome): void {
     if (outcome.kind === 'caught') return this.#catches.save(mutant, `${test.path} ${describe(outcome.failure)}`)
     if (outcome.kind === 'unreliable') this.unreliable.set(test.path, describe(outcome.failure))
-    this.#keep(test, this.#passes, mutant + test.version, true)
+    this.#keep(test, this.#passes, passKey(mutant, test), true)
   }
 
   #keep<Value>(test: TestFile, results: SavedResults<Value>, key: string, value: Value): void {

@@ -9,7 +9,7 @@ import { mutantsOf, sampleOf, withSwitches, type Mutant } from './mutants.ts'
 import { UsageError, type MutantOptions } from './options.ts'
 import { describeMutant, reportOf, summaryOf } from './report.ts'
 import { Schedule, type ScheduledStep } from './schedule.ts'
-import { canCatchMutants, describeTests, isSlow, nearestFirst, type TestFile } from './test-files.ts'
+import { canCatchMutants, describeTests, isSlow, nearestFirst, withWholeRuns, type TestFile } from './test-files.ts'
 import { coveringTests, Trial } from './trial.ts'
 import { createWorkspace, type Workspace } from './workspace.ts'
 
@@ -49,7 +49,7 @@ export async function testGeneratedMutants(options: MutantOptions): Promise<bool
   for (const file of new Set(mutants.map((mutant) => mutant.file))) {
     const own = mutants.filter((mutant) => mutant.file === file)
     switched.set(file, await withSwitches(file, texts.get(file)!, own))
-    const nearest = nearestFirst(file, tests, new Set(changes.keys()))
+    const nearest = withWholeRuns(nearestFirst(file, tests, new Set(changes.keys())))
     for (const mutant of own) candidates.set(mutant, nearest)
   }
   if (options.fresh) rmSync(RESULTS, { recursive: true, force: true })
@@ -78,7 +78,8 @@ async function selectMutants(options: MutantOptions, texts: Texts, changes: Chan
   const sources = [...texts.keys()].filter((file) => /^src\/.*(?<!\.d)\.c?ts$/.test(file))
   const named = filesUnder(options.sources ?? ['src'], sources, 'TypeScript file in src')
   const files = named.filter((file) => options.base === undefined || changes.has(file))
-  progress(`Generating the mutants of ${files.length} files`)
+  if (files.length === 0) progress(`No selected source file differs from ${options.base}, so there is nothing to test`)
+  else progress(`Generating the mutants of ${files.length} ${files.length === 1 ? 'file' : 'files'}`)
   const all: Mutant[] = []
   for (const file of files) {
     const text = texts.get(file)!
@@ -111,7 +112,7 @@ async function runSchedule(
   const showProgress = (): void => {
     const statuses = schedule.statuses()
     progress(
-      `${summaryOf(statuses)}; at most ${statuses.reduce((sum, { remaining }) => sum + remaining, 0)} trials left`,
+      `${summaryOf(statuses)}; at most ${statuses.reduce((sum, { remaining }) => sum + remaining, 0)} pairs of a mutant and a test file left`,
     )
   }
   showProgress()
@@ -139,7 +140,7 @@ async function runBaseline({ test, passengers }: ScheduledStep, executor: Execut
 async function runStep(step: ScheduledStep, executor: Executor, findings: Findings): Promise<void> {
   const { kind, test, mutants } = step
   if (kind === 'baseline') return runBaseline(step, executor, findings)
-  const trial = new Trial(executor.run.bind(executor), test.path, findings.baselineOf(test)!)
+  const trial = new Trial(executor.run.bind(executor), test, findings.baselineOf(test)!)
   for await (const [id, outcome] of trial.outcomesOf(mutants.map((mutant) => mutant.id))) {
     findings.addOutcome(id, test, outcome)
     if (outcome.kind === 'caught')

@@ -6,7 +6,7 @@ const HELP = `npm run mutate -- [options]
 
 Plants bugs in src, and checks that a test fails. Exits with 1 unless all are caught.
   --list          list the bugs without running any test
-  --jobs 2        number of tests to run in parallel (default: one per core, or two for generated mutants)
+  --jobs 2        number of parallel test processes (default: the number of cores, doubled for generated mutants)
 
 Generated mutants (scripts/mutate/README.md). Repeat a command to continue it, or to retry its survivors.
   --changed BASE  mutate the lines that differ from this commit

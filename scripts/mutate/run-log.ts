@@ -72,7 +72,7 @@ export class RunLog {
       case 'finished':
         this.hasFinished = true
         this.#facts = event.facts
-        if (event.error !== undefined) this.otherFailure = this.failure('failed', event.error)
+        if (event.error !== undefined) this.otherFailure = this.failure('failed', `outside its tests: ${event.error}`)
     }
   }
 

@@ -84,7 +84,7 @@ export class Schedule {
     if (proposals.length === 0) return undefined
     const { mutant, test } = proposals[0]!
     const kind = this.#findings.baselineOf(test) === undefined ? 'baseline' : 'trial'
-    const mutants = kind === 'trial' && this.#expectsPass(mutant) ? this.#groupOf([mutant, ...open], test) : [mutant]
+    const mutants = kind === 'trial' && this.#shares(mutant, test) ? this.#groupOf([mutant, ...open], test) : [mutant]
     const isNear = open.some(
       (other) => !this.#expectsPass(other) && (this.#prospects.get(other)!.ranks.get(test) ?? Infinity) <= NEAR_FILES,
     )
@@ -100,7 +100,8 @@ export class Schedule {
     const chargeMs = step.kind === 'baseline' ? Math.min(ms, BASELINE_CHARGE_MS) : ms / step.mutants.length
     for (const mutant of step.mutants) this.#prospects.get(mutant)!.spentMs += chargeMs
     for (const [mutant, prospects] of this.#prospects)
-      if (prospects.remainingMs.has(step.test)) this.#update(mutant, prospects, step.test)
+      for (const test of prospects.remainingMs.keys())
+        if (test.path === step.test.path) this.#update(mutant, prospects, test)
   }
 
   statuses(): MutantStatus[] {
@@ -126,7 +127,7 @@ export class Schedule {
     if (baseline === undefined) return LONG.includes(test.path) ? 120_000 : isSlow(test.path) ? 20_000 : 6_000
     const tests = coveringTests(baseline, [mutant.id])
     if (tests.length === 0) return undefined
-    const totalMs = tests.reduce((sum, { ms }) => sum + ms, baseline.hooksMs)
+    const totalMs = (test.isWhole === true ? baseline.tests : tests).reduce((sum, { ms }) => sum + ms, baseline.hooksMs)
     // A trial ends at the first failure, which is usually early.
     return STARTUP_MS + totalMs / Math.sqrt(tests.length)
   }
@@ -151,9 +152,14 @@ export class Schedule {
 
   #groupOf(mutants: readonly Mutant[], test: TestFile): Mutant[] {
     const group: Mutant[] = []
-    for (const other of mutants.filter((mutant) => this.#expectsPass(mutant) && this.#canTry(mutant, test)))
+    for (const other of mutants.filter((mutant) => this.#shares(mutant, test) && this.#canTry(mutant, test)))
       if (group.every((member) => areApart(member, other))) group.push(other)
     return group
+  }
+
+  /** The longest files are too slow to run for each mutant. */
+  #shares(mutant: Mutant, { path }: TestFile): boolean {
+    return this.#expectsPass(mutant) || LONG.includes(path) || path.startsWith('test/system/')
   }
 
   #expectsPass(mutant: Mutant): boolean {
@@ -163,7 +169,7 @@ export class Schedule {
 
   #canTry(mutant: Mutant, test: TestFile): boolean {
     const isTaken = [...this.#running].some(
-      (step) => step.test === test && (step.kind === 'baseline' || step.mutants.includes(mutant)),
+      (step) => step.test.path === test.path && (step.kind === 'baseline' || step.mutants.includes(mutant)),
     )
     return !isTaken && this.#prospects.get(mutant)!.remainingMs.has(test)
   }

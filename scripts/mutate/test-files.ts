@@ -8,6 +8,8 @@ export interface TestFile {
   readonly version: string
   /** The length of the shortest chain of imports to each file that it can load. */
   readonly distances: ReadonlyMap<string, number>
+  /** All its tests run, in a new process. That shows effects on cached values, and on tests that do not reach a mutant. */
+  readonly isWhole?: boolean
 }
 
 /** These run the built program, or inspect the repository, so no mutant affects them. */
@@ -19,7 +21,8 @@ export const isSlow = (path: string): boolean => SLOW.test(path) && !path.includ
 
 function importsOf(path: string, text: string): string[] {
   const code = text.replaceAll(/^(?:import|export) type (?:\{[^}]*\}|[\w* ]+) from .*/gm, '')
-  return [...code.matchAll(/\b(?:from|import)[\s(]+'(\.[^']+)'/g)].map(([, target]) => posix.join(path, '..', target!))
+  const targets = [...code.matchAll(/\b(?:from|import)[\s(]+'(\.[^']+)'/g)].map(([, target]) => target!)
+  return targets.map((target) => posix.join(path, '..', target.replace(/\.js$/, '.ts')))
 }
 
 /** `texts` has the content of every file in the checkout that a test may use. */
@@ -35,6 +38,16 @@ export function describeTests(paths: readonly string[], texts: ReadonlyMap<strin
     const inputs = [...distances.keys(), ...dataFiles.filter((file) => file.startsWith(`${posix.dirname(path)}/`))]
     return { path, distances, version: digest(path, ...inputs.map((file) => versions.get(file))) }
   })
+}
+
+const WHOLE_FILES = 3
+const wholes = new WeakMap<TestFile, TestFile>()
+
+/** Ends the list with whole runs of the nearest files, which confirm a survivor. */
+export function withWholeRuns(nearest: readonly TestFile[]): TestFile[] {
+  const first = nearest.slice(0, WHOLE_FILES)
+  for (const test of first) if (!wholes.has(test)) wholes.set(test, { ...test, isWhole: true })
+  return [...nearest, ...first.map((test) => wholes.get(test)!)]
 }
 
 /** The first four letters of each word, so that `sessions` matches `session`. */

@@ -1,6 +1,7 @@
 // Decides which mutants a test file catches. A failure counts only if the same tests pass without the mutant.
 import type { FileRun, RunFailure, TimeLimits } from './run-log.ts'
 import type { RunRequest, TestRecord } from './switching-runner.ts'
+import type { TestFile } from './test-files.ts'
 
 export type RunFile = (request: RunRequest, limits: TimeLimits) => Promise<FileRun>
 
@@ -16,6 +17,8 @@ export function coveringTests(baseline: FileRun, mutants: readonly string[]): Te
   return baseline.tests.filter(({ hasFailed, reached }) => !hasFailed && (affectsAll || hasAny(reached)))
 }
 
+const passingTests = ({ tests }: FileRun): TestRecord[] => tests.filter(({ hasFailed }) => !hasFailed)
+
 const halvesOf = (ids: readonly string[]): (readonly string[])[] =>
   [ids.slice(0, ids.length >> 1), ids.slice(ids.length >> 1)].filter((half) => half.length > 0)
 
@@ -23,11 +26,13 @@ export class Trial {
   readonly #runFile: RunFile
   readonly #path: string
   readonly #baseline: FileRun
+  readonly #isWhole: boolean
   #pool: string | undefined
 
   /** `baseline` is a run of the whole file without mutants. */
-  constructor(runFile: RunFile, path: string, baseline: FileRun) {
-    this.#pool = baseline.pool
+  constructor(runFile: RunFile, { path, isWhole = false }: Pick<TestFile, 'path' | 'isWhole'>, baseline: FileRun) {
+    this.#isWhole = isWhole
+    this.#pool = isWhole ? undefined : baseline.pool
     this.#runFile = runFile
     this.#path = path
     this.#baseline = baseline
@@ -35,7 +40,7 @@ export class Trial {
 
   /** Activates the mutants together. Only a single mutant can be caught. */
   async *outcomesOf(mutants: readonly string[]): AsyncGenerator<[mutant: string, TrialOutcome]> {
-    const tests = coveringTests(this.#baseline, mutants)
+    const tests = this.#isWhole ? passingTests(this.#baseline) : coveringTests(this.#baseline, mutants)
     if (mutants.length === 1) {
       yield [mutants[0]!, await this.#judge(mutants, tests)]
       return
@@ -72,7 +77,8 @@ export class Trial {
     if (first.failure === undefined) return { kind: 'passed' }
     // A busy machine, a flaky test or the remains of another mutant are unlikely to cause a second failure.
     const suspect = tests.filter(({ id }) => id === first.failure!.started.at(-1))
-    const { failure: alone } = suspect.length > 0 && tests.length > 1 ? await this.#run(active, suspect, 2) : {}
+    const { failure: alone } =
+      suspect.length > 0 && tests.length > 1 && !this.#isWhole ? await this.#run(active, suspect, 2) : {}
     const failure = alone ?? (await this.#run(active, tests, 2)).failure
     if (failure === undefined) return { kind: 'passed' }
     // If a hook failed, it may belong to the next test.
@@ -81,7 +87,7 @@ export class Trial {
     if (control.failure === undefined) return { kind: 'caught', failure }
     if (this.#stopSharing()) return this.#judge(active, tests)
     // A test may depend on an earlier one that was not selected.
-    const all = this.#baseline.tests.filter(({ hasFailed }) => !hasFailed)
+    const all = passingTests(this.#baseline)
     return tests.length < all.length ? await this.#judge(active, all) : { kind: 'unreliable', failure: control.failure }
   }
 

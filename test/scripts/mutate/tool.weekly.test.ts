@@ -16,17 +16,21 @@ const SOURCE = `${UNCHANGED}export const LOADED = 2 + 3
 export const STEP = 0 + 1
 export const WEAK = 4 * 2
 export const SAFE = true
+let cached
+export function lazy() { return (cached ??= 6 * 7) }
 `
 const testFile = (body) => `import { spawn } from 'node:child_process'
 import { appendFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import * as code from '../src/code.ts'
-import { same, twice } from '../src/untracked.ts'
+import { same, twice } from '../src/untracked.js'
 ${body}`
 const TESTS = `
 it('skips itself', (context) => context.skip())
 it('adds', () => expect(code.LOADED).toBe(5))
 it('doubles', () => expect(twice(3)).toBe(6))
+it('fills a cache', () => void code.lazy())
+it('uses that cache', () => expect(code.lazy()).toBe(42))
 it('imports lazily', () => import('../src/lazy.ts'))
 it('uses that import', async () => expect((await import('../src/lazy.ts')).LAZY).toBe(7))
 it('crashes', () => { if (!code.SAFE) process.kill(process.pid, 'SIGKILL') })
@@ -82,9 +86,9 @@ src/untracked.ts:2:25  { return a }  →  {}
 These tests fail without a mutant, so they catch nothing:
 test/other.test.ts failed: is broken
 
-8 mutants: 6 caught, 1 survived, 1 not covered, 0 unfinished
+11 mutants: 9 caught, 1 survived, 1 not covered, 0 unfinished
 `)
-  expect([continued.exitCode, interrupted.catches + continued.catches]).toEqual([1, 6])
+  expect([continued.exitCode, interrupted.catches + continued.catches]).toEqual([1, 9])
   expect(interrupted.stderr + continued.stderr).toContain('timed out: counts')
   expect(git('status --porcelain') + git('diff')).toBe(before)
 

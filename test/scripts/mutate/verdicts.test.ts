@@ -27,7 +27,8 @@ async function outcomesOf(mutants, fails, { kind = 'failed', hidden = '', loaded
   })
   const kinds = {}
   const baseline = { ...runReaching(mutants), reachedWhileLoading: loaded }
-  for await (const [id, outcome] of new Trial(run, 'file', baseline).outcomesOf(mutants)) kinds[id] = outcome.kind
+  for await (const [id, outcome] of new Trial(run, { path: 'file' }, baseline).outcomesOf(mutants))
+    kinds[id] = outcome.kind
   return { ...kinds, runs }
 }
 
@@ -68,7 +69,7 @@ it('a group that fails is bisected with only the failing test', async () => {
       return { ...baseline, failure: active.includes(culprit) ? { kind: 'failed', started: tests } : undefined }
     }
     const caught = []
-    for await (const [id, { kind }] of new Trial(run, 'file', baseline).outcomesOf(mutants))
+    for await (const [id, { kind }] of new Trial(run, { path: 'file' }, baseline).outcomesOf(mutants))
       if (kind !== 'passed') caught.push(id)
     expect([caught, longRuns]).toEqual([[culprit], [9, 8]])
   }
