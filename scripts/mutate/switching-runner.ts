@@ -138,6 +138,7 @@ export default class SwitchingRunner extends TestRunner {
   }
 
   /** The first call never returns. The executor kills the process. */
+  // oxlint-disable-next-line typescript/no-misused-promises -- vitest awaits this hook.
   override async onAfterRunFiles(files: RunnerTask[] = []): Promise<void> {
     super.onAfterRunFiles()
     vi.useRealTimers().restoreAllMocks().resetConfig()

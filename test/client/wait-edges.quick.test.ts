@@ -1,8 +1,17 @@
 // The moments at which leases, waiters and registrations meet a limit, a late response or a removal by someone else.
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { decodeBatchRequest } from '../../src/api/codec/batch-codec.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { scriptedWorld } from './scripted-world.ts'
+
+function observed(promise) {
+  const seen = { outcome: 'waiting' }
+  promise.then(
+    () => (seen.outcome = 'acquired'),
+    ({ code }) => (seen.outcome = code),
+  )
+  return seen
+}
 
 describe('in a queue', () => {
   let cluster
@@ -14,15 +23,6 @@ describe('in a queue', () => {
     waiter = cluster.client()
   })
   afterEach(() => cluster.close())
-
-  function observed(promise) {
-    const seen = { outcome: 'waiting' }
-    promise.then(
-      () => (seen.outcome = 'acquired'),
-      ({ code }) => (seen.outcome = code),
-    )
-    return seen
-  }
 
   it.each([370, 4_999, 5_001, 12_345])('a waiter gives up after its waitMs of %i', async (waitMs) => {
     await holder.lock('l')
@@ -95,6 +95,8 @@ it.each([
   const othersThanRenewals = () => world.sent.filter(({ what }) => !['lease-keep-alive', 'version'].includes(what))
   await world.pass(60_000)
   expect(othersThanRenewals()).toEqual([])
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  onTestFinished(() => warn.mockRestore())
   fault(world)
   await world.pass(6_000)
   expect(othersThanRenewals()).not.toEqual([])

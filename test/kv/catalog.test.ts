@@ -59,6 +59,16 @@ test('enforcing accounts and adding an open store exclude each other, in either 
   expect(first.put(storeRow(2))).toBe('catalog-changed')
 })
 
+test.each(['off', 'permissive'])('an open store does not prevent a change of accounts or to the mode %s', (mode) => {
+  const { as, put } = open()
+  put(storeRow(1, { isOpen: true }))
+  for (const change of [
+    { kind: 'account', name: 'admin', account: { roles: ['admin'] } },
+    { kind: 'mode', mode },
+  ])
+    expect(as({ op: 'auth', isFirst: false, changes: [change, tokenFor('admin')] })).toBe('auth-changed')
+})
+
 test('the encoding is fixed, and nothing else is accepted', () => {
   const bootstrap = { peers: ['a:7801'], adminTokenHash: null }
   const catalog = withRows(EMPTY_CATALOG, [storeRow(1, { phase: 'bootstrapping', machines: ['n1'], bootstrap })])

@@ -21,3 +21,23 @@ test.each(sequencesOf([0, 1, MAX - 1, MAX, MAX + 1], 2))('%i leases and %i sessi
   }
   expect(replica.coordination.due(1_000)).toBeUndefined()
 })
+
+test.each([
+  ['lease', 'lease-grant', 'lease-keep-alive', 'lease-revoke'],
+  ['session', 'session-open', 'session-keep-alive', 'session-close'],
+])('a proposed expiry spares a %s that was renewed since, and skips one that has ended', (name, open, renew, end) => {
+  const replica = new Replica()
+  const [expired, renewed, ended] = idsOf(3)
+  replica.entry(idsOf(3).map((id) => ({ op: open, [name]: id, ttlMs: 1_000 })))
+  const due = replica.coordination.due(1_000)
+  replica.entry(
+    [
+      { op: renew, [name]: renewed },
+      { op: end, [name]: ended },
+    ],
+    1,
+  )
+  expect(replica.entry([due], 1_000)).toMatchObject([{ kind: 'expired', count: 1 }])
+  const renewals = replica.entry([expired, renewed].map((id) => ({ op: renew, [name]: id })))
+  expect(renewals.map(({ kind }) => kind)).toEqual(['refused', name])
+})

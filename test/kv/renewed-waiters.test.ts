@@ -19,8 +19,10 @@ test.each([
     replica.entry([{ op: 'raise-version', version }], 0)
     replica.entry([lock(HOLDER, 0), lock(WAITER, waitMs)], 0)
     replica.restart()
+    expect([HOLDER, WAITER].map((lease) => replica.coordination.holdsLock(lease))).toEqual([true, false])
     replica.entry([{ op: 'lease-revoke', lease: HOLDER }], 90)
     expect(replica.coordination.lock('lock', 'l').holder.lease).toBe(WAITER)
+    expect([HOLDER, WAITER].map((lease) => replica.coordination.holdsLock(lease))).toEqual([false, true])
     expect(replica.coordination.lease(WAITER).expiresAtMs).toBe(at)
   },
 )

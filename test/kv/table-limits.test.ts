@@ -16,7 +16,10 @@ const tablesOf = (bytes) => ({
     leaseOf: (key) => key,
     get: (id) => LEASES[id],
   },
-  locks: { memoryBytes: bytes.locks ?? 0, holder: (_, name) => (name === 'led' ? { value: 'abc' } : undefined) },
+  locks: {
+    memoryBytes: bytes.locks ?? 0,
+    holder: (kind, name) => (kind === 'election' && name === 'led' ? { value: 'abc' } : undefined),
+  },
   sessions: {
     memoryBytes: bytes.sessions ?? 0,
     pageMemoryBytes: bytes.pages ?? 0,

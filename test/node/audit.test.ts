@@ -20,7 +20,7 @@ function linesOf(...groups) {
   const lines = []
   const audit = new AuditLog({ write: (line) => lines.push(line) }, { now: () => 0 }, 1)
   const results = groups.map(({ commands }) => commands.map(({ result = { kind: 'put', revision: 7 } }) => result))
-  const batch = { groups: groups.map((group) => ({ tag: { number: 1 }, ...group })) }
+  const batch = { groups: groups.map(({ tag = { number: 1 }, commands, authStamp }) => ({ tag, commands, authStamp })) }
   audit.onApplied({ id: { index: 2 }, batch, results })
   audit.onInstalled(9)
   expect(lines.pop()).toMatchObject({ op: 'gap', after: 2, until: 9 })
@@ -45,13 +45,14 @@ it.each(['lease-grant', 'lease-keep-alive', 'lease-claim', 'lease-revoke'])('%s 
   expect(linesOf({ commands: [{ op, lease: 'id' }] })).toMatchObject([{ op, on: ['id'] }])
 })
 
+const put = (kind, reason?) => ({
+  op: 'put',
+  key: 'k',
+  condition: { kind: 'none' },
+  result: { kind, reason, revision: 7 },
+})
+
 it("records each client's command with its own account and outcome", () => {
-  const put = (kind, reason?) => ({
-    op: 'put',
-    key: 'k',
-    condition: { kind: 'none' },
-    result: { kind, reason, revision: 7 },
-  })
   const commands = [put('replayed'), put('refused', 'unchecked'), put('precondition-failed'), put('refused', 'fenced')]
   const lines = linesOf(
     { tag: { number: 0 }, commands: [{ op: 'expire' }] },
@@ -73,4 +74,26 @@ it("records each client's command with its own account and outcome", () => {
       outcome,
     })),
   )
+})
+
+it('names the stores that a catalog changes, and the key of a purge', () => {
+  const stores = [4, 5].map((version) => ({ version, name: `s${version}`, phase: 'running', machines: ['n1', 'n2'] }))
+  const commands = [
+    { op: 'catalog', catalog: { version: 5, stores } },
+    { op: 'purge', purgedKey: 'secret/a' },
+  ]
+  expect(linesOf({ commands }).map(({ on }) => on)).toEqual([
+    ['s5 running on n1,n2'],
+    [expect.stringContaining('secret/a')],
+  ])
+})
+
+it.each([100, 101])('after %i denied requests, any later entry logs how many were left out', (count) => {
+  const lines = []
+  let nowMs = 0
+  const audit = new AuditLog({ write: (line) => lines.push(line) }, { now: () => nowMs }, 1)
+  for (let at = 0; at < count; at++) audit.onDenied({ account: '' }, [], 'UNAUTHENTICATED')
+  nowMs = 1_000
+  audit.onApplied({ id: { index: 2 }, batch: undefined, results: [] })
+  expect(lines.slice(100)).toMatchObject(count > 100 ? [{ op: 'gap', lines: 1 }] : [])
 })

@@ -60,9 +60,9 @@ it('counts each request once, most frequent first, until the permission is grant
     const grants = prng.chance(1, 3) ? [{ prefix: 'shop/', allow: [prng.pick(['read', 'write', 'lock'])] }] : []
     const auth = authOf(prng.chance(1, 4) ? ['shop'] : ['shop', 'mail'], grants)
     const isMissing = ([permission]) => permission === undefined || !auth.permissionsOf().allows(permission)
-    requests = requests
-      .filter((request) => request.account === '' || auth.accounts.has(request.account))
-      .map((request) => ({ ...request, needs: request.needs.filter(isMissing) }))
+    requests = requests.filter((request) => request.account === '' || auth.accounts.has(request.account))
+
+    for (const request of requests) request.needs = request.needs.filter(isMissing)
     const report = missing.list(auth, nowMs)
     expect(new Set(report)).toEqual(reportOf(requests, nowMs))
     expect(report).toEqual(report.toSorted((a, b) => b.count - a.count))

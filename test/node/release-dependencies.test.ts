@@ -6,7 +6,7 @@ import { ReadOnlyOrder } from '../../src/node/writes/read-only-order.ts'
 import { writesBefore } from '../../src/node/writes/release-order.ts'
 import { deletion, put, Replica } from '../kv/replica.ts'
 
-const [HOLDER, LEADER, WAITER, PLAIN, OTHER] = [...'12345'].map((digit) => digit.repeat(16))
+const [HOLDER, LEADER, WAITER, PLAIN, OTHER, UNSEEN] = '123456'.split('').map((digit) => digit.repeat(16))
 const value = Buffer.from('new')
 const join = (kind, name, lease) => ({ op: 'lock', kind, name, lease, ttlMs: 9_000, waitMs: 9_000, owner: '', value })
 const txn = (success, failure = []) => ({ op: 'txn', compares: [], success, failure })
@@ -45,8 +45,8 @@ const WRITES = [
     deletion(lease),
     { op: 'delete-range', range: rangeOfPrefix(lease[0]) },
     { op: 'lease-keep-alive', lease },
-    ...attachersOf(lease),
   ]),
+  ...[HOLDER, LEADER, WAITER, PLAIN, OTHER].flatMap(attachersOf),
 ]
 
 function attachersOf(lease) {
@@ -95,7 +95,7 @@ describe.each(RELEASES)('%j', (release) => {
 
   it('follows the affected read-only transactions of its connection, and the fenced ones of any', () => {
     const reads = [txn([get(ALL_KEYS)]), txn([get(rangeOfKey('free'))])]
-    const commands = [...reads, ...FENCES.map((fence) => ({ ...reads[1], fence }))]
+    const commands = [...reads, ...FENCES.map((fence) => Object.assign(txn([get(rangeOfKey('free'))]), { fence }))]
     const txns = ['own', 'other'].flatMap((connection, at) =>
       commands.map((command, nth) => queued(command, 10 * at + nth, 'reading', connection)),
     )
@@ -109,7 +109,23 @@ describe.each(RELEASES)('%j', (release) => {
   })
 })
 
+const outstanding = () => WRITES.map((write) => queued(write))
+
+it.each([
+  ["a waiter's entry", { op: 'unlock', kind: 'lock', name: 'l', token: 3 }, ['l', WAITER]],
+  ['a token that this node has not seen', { op: 'unlock', kind: 'lock', name: 'l', token: 9 }, ['l']],
+  ['a lock that this node has not seen', { op: 'unlock', kind: 'lock', name: 'new', token: 9 }, ['new']],
+  ['a lease that this node has not seen', { op: 'lease-revoke', lease: UNSEEN }, [UNSEEN]],
+])('the release of %s waits for the writes that name it', (_, release, names) => {
+  const writes = [
+    ...['l', 'new', 'e'].map((lock) => put(lock, '', { fence: { lock, token: 9 } })),
+    ...[HOLDER, WAITER, UNSEEN].map((lease) => put(lease, '', { lease })),
+    put('free', '', { fence: undefined, lease: undefined }),
+  ]
+  const awaited = writesBefore(release, started().coordination, { outstanding: () => writes.map((one) => queued(one)) })
+  expect(awaited.map(({ command }) => command.key)).toEqual(names)
+})
+
 it('any other command waits for nothing', () => {
-  const outstanding = () => WRITES.map((write) => queued(write))
   for (const write of WRITES) expect(writesBefore(write, started().coordination, { outstanding })).toEqual([])
 })

@@ -60,6 +60,8 @@ it('the errors after which a client retries are known', () => {
   expect([...RETRIED_CODES].sort()).toEqual(['LEADERSHIP_LOST', 'NOT_READY', 'NO_LEADER', 'OVERLOADED', 'TIMEOUT'])
 })
 
+const shareConnection = (a, b) => a.author.connection === b.author.connection
+
 it('a read-only transaction follows the earlier writes of its connection, and precedes later ones to its keys', () => {
   const prng = new Prng(casesOf('read-only order'))
   for (let round = 0; round < 1_000; round++) {
@@ -70,7 +72,6 @@ it('a read-only transaction follows the earlier writes of its connection, and pr
     const ended = others.filter(({ isRead }) => isRead && prng.chance(1, 4))
     for (const txn of ended) order.delete(txn)
     const txns = others.toReversed().filter((write) => write.isRead && !ended.includes(write))
-    const shareConnection = (a, b) => a.author.connection === b.author.connection
 
     const ends = last.ranges.map(({ to }) => to).sort((a, b) => (a < b ? -1 : 1))
     const span = { from: KEYS.find((key) => last.ranges.some(({ from }) => from === key)), to: ends.at(-1) }

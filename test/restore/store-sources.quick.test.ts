@@ -13,7 +13,7 @@ afterAll(() => root.remove())
 const [machine, plain, twice, copied, empty] = ['machine', 'plain', 'twice', 'copied', 'empty'].map((name) =>
   join(root.path, name),
 )
-const [FIRST, SECOND, THIRD] = [...'123'].map((digit) => digit.repeat(16))
+const [FIRST, SECOND, THIRD] = '123'.split('').map((digit) => digit.repeat(16))
 const [orders, mail] = [FIRST, SECOND].map((id) => nodeDirectory(machine, id))
 
 function createNode(path, name) {
@@ -56,13 +56,14 @@ it.each([
   })
 })
 
+const storesIf = (expected) =>
+  Promise.all([machine, plain, orders, mail, copied].map((path) => storeOfDirectory(path, expected)))
+
 it('the record of a directory names its store, and without one its member name only confirms a store', async () => {
-  const storesIf = (expected) =>
-    Promise.all([machine, plain, orders, mail, copied].map((path) => storeOfDirectory(path, expected)))
   expect(await storesIf('orders')).toEqual(['main', 'main', 'orders', 'mail', 'orders'])
   expect(await storesIf('order')).toEqual(['main', 'main', 'orders', 'mail', 'main'])
 })
 
 it('a machine that has lost main is still known by its stores', async () => {
-  expect(await Promise.all([machine, twice, empty].map(machineOfDirectory))).toEqual(['eu.1', 'eu.1', undefined])
+  expect(await Promise.all([plain, twice, empty].map(machineOfDirectory))).toEqual(['ordersX', 'eu.1', undefined])
 })

@@ -60,7 +60,7 @@ it('only the mutant that fails alone is caught', async () => {
 })
 
 it('a group that fails is bisected with only the failing test', async () => {
-  const mutants = [...'abcdefghi']
+  const mutants = 'abcdefghi'.split('')
   const baseline = { ...runReaching(mutants), tests: ['long', 'short'].map((id) => ({ id, ms: 1, reached: mutants })) }
   for (const culprit of mutants) {
     const longRuns = []
@@ -79,7 +79,7 @@ it('likely survivors are active during a baseline, unless the file is near an un
   const directory = mkdtempSync(join(tmpdir(), 'quorate-findings-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const mutants = ['a', 'unreached'].map((id) => ({ id, file: id, location: { start: { line: 1 }, end: { line: 1 } } }))
-  const tests = [...'0123456789'].map((path) => ({ path, version: path, distances: new Map([['f', 1]]) }))
+  const tests = '0123456789'.split('').map((path) => ({ path, version: path, distances: new Map([['f', 1]]) }))
   const findings = new Findings(directory, mutants, tests)
   const schedule = new Schedule(new Map(mutants.map((mutant) => [mutant, tests])), findings)
   const shared = []
@@ -129,8 +129,8 @@ it('distant survivors share runs, and a later run tries them only on changed tes
     ).toBe('survived,survived,survived,caught,not covered')
     return trials
   }
-  expect(trialsOf([...'vwxyz'])).toContain('z: a,b')
+  expect(trialsOf('vwxyz'.split(''))).toContain('z: a,b')
   appendFileSync(join(directory, 'passes.jsonl'), '\n["incompl')
-  expect(trialsOf([...'vwxy', 'z2'])).toEqual(['z2: a,b', 'z2: near'])
-  expect(trialsOf([...'vwxy', 'z2'])).toEqual([])
+  expect(trialsOf([...'vwxy'.split(''), 'z2'])).toEqual(['z2: a,b', 'z2: near'])
+  expect(trialsOf([...'vwxy'.split(''), 'z2'])).toEqual([])
 })

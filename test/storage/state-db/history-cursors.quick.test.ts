@@ -35,9 +35,10 @@ it('keeps the newest 16 cursors that fit, and returns each once', () => {
   }
 })
 
+const pageOf = (from, revision) => ({ range: { from }, below: { revision } })
+
 it('a range counts as too large only for the later pages of the listing that found it so', () => {
   const cursors = new HistoryCursors()
-  const pageOf = (from, revision) => ({ range: { from }, below: { revision } })
   cursors.markTooLarge(pageOf('a', 100))
   const pages = [pageOf('b', 99), pageOf('a', 99), pageOf('a', 100), pageOf('a', 99)]
   expect(pages.map((page) => cursors.isTooLarge(page))).toEqual([false, true, false, false])
