@@ -82,5 +82,7 @@ it('a read-only transaction follows the earlier writes of its connection, and pr
       others.some((one) => !one.isRead && one.arrival < txn.arrival && shareConnection(one, txn))
     expect([order.takeReady(), order.takeReady()]).toEqual([txns.filter((txn) => !isBlocked(txn)), []])
     expect(order.hasUnstarted).toBe(txns.some(isBlocked))
+    for (const txn of [...txns, ...ended]) order.delete(txn)
+    expect([order.hasUnstarted, order.$lines.size]).toEqual([false, 0])
   }
 })
