@@ -1,5 +1,5 @@
-// The vitest runner in a test process. It activates mutants, selects tests, and logs what they reach. The log is written
-// synchronously, so that it is complete even if a test never yields. After a run, it waits for the next request.
+// The vitest runner in a test process. It activates mutants, selects tests, and logs what they reach. The log is
+// written synchronously, so that it is complete even if a test never yields. After a run, it waits for the next one.
 import fs from 'node:fs'
 import { resolve } from 'node:path'
 import process from 'node:process'

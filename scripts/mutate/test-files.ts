@@ -8,7 +8,7 @@ export interface TestFile {
   readonly version: string
   /** The length of the shortest chain of imports to each file that it can load. */
   readonly distances: ReadonlyMap<string, number>
-  /** All its tests run, in a new process. That shows effects on cached values, and on tests that do not reach a mutant. */
+  /** All its tests run, in a new process. That shows effects on cached values and on later tests. */
   readonly isWhole?: boolean
 }
 

@@ -9,7 +9,7 @@ const RESERVE = 1_000
 const CLASSES = ['lock', 'election', 'short', 'long', 'ttl']
 const LEASES = { short: { leaseClass: 'short' }, long: { leaseClass: 'long' }, ttl: { isPrivate: true } }
 
-/** A key that is named after a lease is attached to it. `bytes` has the memory of each class, and of the other tables. */
+/** A key that is named after a lease is attached to it. `bytes` has the memory of each class and table. */
 const tablesOf = (bytes) => ({
   leaseTable: {
     memoryBytes: (name) => (name === undefined ? bytes.leases : (bytes[name] ?? 0)),

@@ -1,4 +1,4 @@
-// A stream stops when its client loses the permission, and a watch passes on every call and frees its slot when it ends.
+// A stream stops when its client loses the permission. A watch passes on every call, and frees its slot at the end.
 import { describe, expect, it, vi } from 'vitest'
 import { checkedCopy, checkedEntries, guardedSink, handleWithCleanup } from '../../src/node/auth/guarded-streams.ts'
 

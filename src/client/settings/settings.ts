@@ -362,8 +362,8 @@ export class Settings<D extends object> implements AsyncDisposable {
       warnIfRounded(setting, stored, found)
       return { ...kept(found, known), source, storedAt: undefined }
     }
-    // An older invalid value appears in a listing, or when the key that overrode it is deleted. The value in use is then
-    // not necessarily the one that it replaced.
+    // An older invalid value appears in a listing, or when the key that overrode it is deleted. The value in use is
+    // then not necessarily the one that it replaced.
     const valid = stored?.revision === changedAt ? this.#asSubstitute(known) : await this.#lastValid(setting, stored)
     const problem =
       stored === undefined
