@@ -112,7 +112,7 @@ async function runSchedule(
   const showProgress = (): void => {
     const statuses = schedule.statuses()
     progress(
-      `${summaryOf(statuses)}; at most ${statuses.reduce((sum, { remaining }) => sum + remaining, 0)} pairs of a mutant and a test file left`,
+      `${summaryOf(statuses)}; at most ${statuses.reduce((sum, { remaining }) => sum + remaining, 0)} test runs left`,
     )
   }
   showProgress()
