@@ -10,7 +10,11 @@ import { startNode } from '../../../src/index.ts'
 const folder = fs.mkdtempSync(join(tmpdir(), 'quorate-lost-files-'))
 afterAll(() => fs.rmSync(folder, { recursive: true, force: true }))
 
-const remove = (name) => (dataDir) => fs.rmSync(join(dataDir, name), { recursive: true, maxRetries: 5 })
+/** While the node changes its files, rmSync can return without an error before it has removed them all. */
+const remove = (name) => (dataDir) => {
+  do fs.rmSync(join(dataDir, name), { recursive: true, maxRetries: 5 })
+  while (fs.existsSync(join(dataDir, name)))
+}
 const firstSegment = 'groups/0/log/0000000000000001.log'
 
 const FAULTS = {
