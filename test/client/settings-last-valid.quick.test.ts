@@ -118,6 +118,16 @@ test.each([
   expect((await open({ n: DEFAULT })).values).toEqual({ n })
 })
 
+test('a running process needs no search if a value becomes invalid, or a required one is deleted', async () => {
+  const onRead = vi.fn()
+  const { writer, put, open } = await start(onRead)
+  await Promise.all([put('app/n', 45), put('app/required', 46)])
+  const settings = await open({ n: DEFAULT, required: { '~standard': { version: 1, validate: requireNumber } } })
+  await Promise.all([put('app/n', 'many'), writer.delete('app/required')])
+  await settings.refresh()
+  expect([settings.values, onRead.mock.calls]).toEqual([{ n: 45, required: 46 }, []])
+})
+
 test('the search reaches the empty store', async () => {
   const { put, open, saved } = await start()
   await put('app/n', 'many')

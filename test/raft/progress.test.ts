@@ -113,6 +113,20 @@ describe('progress', () => {
     expect(progress.matchIndex).toBe(6)
   })
 
+  test.each([
+    ['replicate', 'becomeReplicate', [5, 5, 5]],
+    ['probe', 'becomeProbe', [9, 7, 9]],
+    ['snapshot', 'becomeSnapshot', [5, 5, 5]],
+  ])('in the state %s, only the rejection of the current probe uses its hint', (kind, become, nextIndexes) => {
+    for (const [at, index] of [4, 8, 9].entries()) {
+      const progress = replicating(4)
+      progress[become](9)
+      progress.recordRejection(index, index - 2)
+      const expected = [kind === 'snapshot' ? kind : 'probe', 4, nextIndexes[at]]
+      expect([progress.state.kind, progress.matchIndex, progress.nextIndex]).toEqual(expected)
+    }
+  })
+
   test('a peer that rejects an entry it acknowledged has lost it, and receives it again', () => {
     const progress = replicating(6)
     progress.recordRejection(6, 3)
