@@ -1,7 +1,14 @@
 // Encodes ids, numbers, strings, ranges and entries (../FORMAT.md). Each value has exactly one encoding, and any other
 // input throws a DecodeError.
 import { assert } from '../../lib/assert.ts'
-import { DecodeError, varintLength, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
+import {
+  DecodeError,
+  hexWord,
+  varintLength,
+  type ByteReader,
+  type ByteWriter,
+  type KeyString,
+} from '../../lib/bytes.ts'
 import { HEX_ID } from '../../lib/identifiers.ts'
 import { NO_CONDITION, type Condition, type Fence, type KeyRange, type LeaseId, type DedupId } from '../commands.ts'
 import type { ChangeMetadata } from '../change-metadata.ts'
@@ -51,33 +58,40 @@ const NO_ID = '0000000000000000'
 
 // The writes in a batch usually belong to the same session, so the last id is cached as both text and bytes.
 let lastText = NO_ID
-const lastBytes = Buffer.alloc(ID_BYTES)
 let [lastLow, lastHigh] = [0, 0]
 
-function cacheId(text: string): void {
-  lastText = text
-  lastBytes.write(text, 'hex')
-  lastLow = lastBytes.readUInt32LE(0)
-  lastHigh = lastBytes.readUInt32LE(4)
-}
+/** Reverses the bytes of a word. */
+const swapped = (word: number): number =>
+  ((word << 24) | ((word & 0xff00) << 8) | ((word >>> 8) & 0xff00) | (word >>> 24)) >>> 0
+
+/** The character code of the hex digit at this bit position. */
+const digit = (word: number, shift: number): number => '0123456789abcdef'.charCodeAt((word >>> shift) & 15)
 
 /** Encodes 16 hex digits as 8 bytes, most significant first. */
 export function encodeId(writer: ByteWriter, id: string): void {
   if (id !== lastText) {
-    assert(HEX_ID.test(id), `not 16 hexadecimal digits: ${id}`)
-    cacheId(id)
+    if (!HEX_ID.test(id)) assert(false, `not 16 hexadecimal digits: ${id}`)
+    lastText = id
+    lastLow = swapped(hexWord(id, 0))
+    lastHigh = swapped(hexWord(id, 8))
   }
   writer.uint32(lastLow).uint32(lastHigh)
 }
 
+const digits = Array.from({ length: 2 * ID_BYTES }, () => 0)
+
+/** Lock commands alternate between two ids, so this avoids the native calls of Buffer's conversions. */
 export function decodeId(reader: ByteReader): string {
   const low = reader.uint32()
   const high = reader.uint32()
   if (low !== lastLow || high !== lastHigh) {
-    const bytes = Buffer.allocUnsafe(ID_BYTES)
-    bytes.writeUInt32LE(low, 0)
-    bytes.writeUInt32LE(high, 4)
-    cacheId(bytes.toString('hex'))
+    for (let at = 0; at < ID_BYTES; at++) {
+      digits[at] = digit(low, 4 * (at ^ 1))
+      digits[at + ID_BYTES] = digit(high, 4 * (at ^ 1))
+    }
+    lastText = String.fromCharCode(...digits)
+    lastLow = low
+    lastHigh = high
   }
   return lastText
 }

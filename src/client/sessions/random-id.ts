@@ -7,8 +7,15 @@ import type { Prng } from '../../lib/prng.ts'
  * would share a seed, and also the cache behind `randomUUID` and `randomInt`.
  */
 export function randomId(prng?: Prng): string {
-  const word = (): number => prng?.uint32() ?? randomBytes(4).readUInt32LE()
-  return hex8(word() & 0x7fffffff) + hex8((word() | 1) >>> 0)
+  const bytes = prng === undefined ? randomBytes(8) : seededBytes(prng)
+  bytes[0]! &= 0x7f
+  bytes[7]! |= 1
+  return bytes.toString('hex')
 }
 
-const hex8 = (word: number): string => word.toString(16).padStart(8, '0')
+function seededBytes(prng: Prng): Buffer {
+  const bytes = Buffer.alloc(8)
+  bytes.writeUInt32BE(prng.uint32())
+  bytes.writeUInt32BE(prng.uint32(), 4)
+  return bytes
+}

@@ -90,8 +90,14 @@ export const idempotencyRow = (key: string): RowKey => IDEMPOTENCY_PREFIX + key
  * The common prefix of a lock's queue rows. It includes the length of the name, so that one lock's prefix never starts
  * with that of another lock.
  */
-export const lockPrefix = (kind: LockKind, name: KeyString): string =>
-  `q${kind === 'lock' ? 'l' : 'e'}${numberUnits(name.length).slice(-2)}${name}`
+export function lockPrefix(kind: LockKind, name: KeyString): string {
+  // A command looks up its lock several times, and a Map must flatten and hash each new string.
+  if (name !== lastLock.name || kind !== lastLock.kind)
+    lastLock = { kind, name, prefix: `q${kind === 'lock' ? 'l' : 'e'}${wordUnits(name.length).slice(-2)}${name}` }
+  return lastLock.prefix
+}
+let lastLock: { readonly kind?: LockKind; readonly name?: KeyString; readonly prefix: string } = { prefix: '' }
+
 export const queueEntryRow = (prefix: string, token: number): RowKey => prefix + numberUnits(token)
 
 export type AuthKind = 'mode' | 'role' | 'account' | 'token'
