@@ -47,3 +47,10 @@ export const CONFLICTS_HEADER = 'Quorate-Conflicts'
  * in its response.
  */
 export const SNAPSHOT_HEADER = 'Quorate-Snapshot'
+
+/**
+ * With the value `true`, marks a batch of the first reads of several transactions. The node omits the keys at which
+ * transactions take turns, so that the client can read them with `Quorate-Conflicts`. A node that supports this sets
+ * the header in its response.
+ */
+export const FIRST_READS_HEADER = 'Quorate-First-Reads'

@@ -502,6 +502,8 @@ export interface NodeOperations {
   leaseTtlMs(lease: LeaseId): number | undefined
   /** Whether a key is attached to the lease. Call it when a write has completed, so that no entry is partly applied. */
   leaseHasKeys(lease: LeaseId): boolean
+  /** Whether the transactions that read this key first take turns at this node. */
+  isContended(key: KeyString): boolean
   /** Digest of the live state at `appliedIndex`. */
   digest(): {
     readonly digest: string

@@ -6,6 +6,7 @@ import { sleep } from '../lib/timers.ts'
 import { messageOf } from '../lib/errors.ts'
 import type { AuthMode } from '../api/auth.ts'
 import { MAIN_STORE, type StoreCatalog } from '../api/stores.ts'
+import type { KeyString } from '../lib/bytes.ts'
 import type { ClientCommand, LeaseId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
@@ -223,6 +224,10 @@ export class QuorateNode implements facade.NodeOperations {
 
   leaseHasKeys(lease: LeaseId): boolean {
     return (this.#driver.applier.coordination.lease(lease)?.keyCount ?? 0) > 0
+  }
+
+  isContended(key: KeyString): boolean {
+    return this.#services.contendedKeys.has(key)
   }
 
   /** The leases that expire within `ms` unless they are renewed, up to the limit of one `expire` command. */

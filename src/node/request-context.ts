@@ -119,6 +119,11 @@ export class RequestContext implements facade.NodeWithValues {
     return this.#node.leaseHasKeys(lease)
   }
 
+  /** No permission is checked, because it is only reported to a client that has just read the key. */
+  isContended(key: KeyString): boolean {
+    return this.#node.isContended(key)
+  }
+
   // ------------------------------------------------------------------------------------------------------------ writes
 
   write(command: ClientCommand, timeoutMs: number, callback: Done<CommandResult>): void {

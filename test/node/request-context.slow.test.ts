@@ -37,6 +37,7 @@ const OPEN = new Set([
   'refused',
   'leaseTtlMs',
   'leaseHasKeys',
+  'isContended',
   'self',
   'client',
 ])

@@ -74,6 +74,10 @@ export class ContendedKeys {
     return this.#waitingCount
   }
 
+  has(key: KeyString): boolean {
+    return this.#keys.has(key)
+  }
+
   /**
    * The first read of a transaction that has had this many conflicts. It is confirmed before it waits. Any later state
    * of this node also contains every write that preceded the request, so the read stays linearizable.

@@ -22,17 +22,19 @@ export type BatchCallback = (
   timing: RequestTiming | undefined,
 ) => void
 
-type BatchNode = Pick<NodeFacade, 'leaseTtlMs' | 'nodeInfo'>
+type BatchNode = Pick<NodeFacade, 'isContended' | 'leaseTtlMs' | 'nodeInfo'>
 
 interface BatchTarget {
   readonly node: BatchNode
   readonly writer: Pick<NodeWithValues, 'write'>
   readonly values: ValueAccess
+  /** The reads belong to transactions. One that skipped its turn would make the holder of that turn fail. */
+  readonly omitsContended?: boolean
 }
 
 /** Starts all items in batch order. Calls `done` exactly once, possibly synchronously. */
 export function executeBatch(
-  { node, writer, values }: BatchTarget,
+  { node, writer, values, omitsContended }: BatchTarget,
   items: readonly BatchItem[],
   timeoutMs: number,
   done: BatchCallback,
@@ -45,8 +47,10 @@ export function executeBatch(
     const options = { consistency, maxStaleMs, minRevision, timeoutMs }
     const onRead = (outcome: NodeReadResult | QuorateError | undefined, timing?: RequestTiming): void => {
       if (outcome !== undefined) {
-        if (!isQuorateError(outcome) && !batch.hasRoomFor(outcome)) values.memory.release(readBytes(outcome))
-        return batch.wasRead(at, outcome, timing)
+        if (isQuorateError(outcome)) return batch.wasRead(at, outcome, timing)
+        const isOmitted = omitsContended === true && node.isContended(key)
+        if (isOmitted || !batch.hasRoomFor(outcome)) values.memory.release(readBytes(outcome))
+        return isOmitted ? batch.leaveOut(at) : batch.wasRead(at, outcome, timing)
       }
       if (isWaiting || batch.hasValues) return batch.leaveOut(at)
       isWaiting = true

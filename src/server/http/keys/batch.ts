@@ -14,6 +14,7 @@ import type { ClientCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import {
   CONFLICTS_HEADER,
+  FIRST_READS_HEADER,
   LEASE_KEYS_HEADER,
   RENEWAL_DELAY_HEADER,
   RENEWAL_DELAY_MS_MAX,
@@ -53,9 +54,11 @@ export const batchEndpoint = endpoint({
     [CONFLICTS_HEADER]: param.integerHeader(
       `With ${SNAPSHOT_HEADER}: latest, the batch takes its turn like a GET of its first key`,
     ),
+    [FIRST_READS_HEADER]: param.header('true omits the reads of keys at which transactions take turns'),
   },
   responseHeaders: {
     [SNAPSHOT_HEADER]: 'true if the request had this header',
+    [FIRST_READS_HEADER]: 'true if the request had this header',
     [LEASE_KEYS_HEADER]: `With ${RENEWAL_DELAY_HEADER}, one digit per keep-alive: 1 if its lease has keys, otherwise 0`,
   },
   body: { kind: 'raw', type: BATCH_MEDIA_TYPE, description: 'Commands and reads', isRequired: true },
@@ -68,7 +71,8 @@ export const batchEndpoint = endpoint({
       const items = decode(body)
       const snapshot = snapshotOf(request.headers, items)
       if (delayMs !== undefined) renew(context, reply, items, timeout, delayMs)
-      else execute(responder, reply, items, timeout, snapshot === undefined ? noHeaders : snapshotHeaders, snapshot)
+      else if (snapshot !== undefined) execute(responder, reply, items, timeout, snapshotHeaders, snapshot)
+      else execute(responder, reply, items, timeout, hasFirstReads(request) ? firstReadsHeaders : noHeaders)
     })
   },
 })
@@ -84,8 +88,12 @@ type HeadersOf = (results: readonly BatchItemResponse[]) => FlatHeaders
 const NO_HEADERS: FlatHeaders = []
 const noHeaders: HeadersOf = () => NO_HEADERS
 const snapshotHeaders: HeadersOf = () => [SNAPSHOT_HEADER, 'true']
+const firstReadsHeaders: HeadersOf = () => [FIRST_READS_HEADER, 'true']
 
 const SNAPSHOT = SNAPSHOT_HEADER.toLowerCase()
+const FIRST_READS = FIRST_READS_HEADER.toLowerCase()
+
+const hasFirstReads = ({ headers }: HttpRequest): boolean => headers[FIRST_READS] === 'true'
 
 function snapshotOf(headers: RequestHeaders, items: readonly BatchItem[]): SnapshotReads | undefined {
   if (headers[SNAPSHOT] === undefined) return undefined
@@ -155,7 +163,12 @@ function execute(
     items.filter(mayReturnLargeResult),
     timeout,
     responder.onResult(reply, ({ writer }) =>
-      executeBatch({ node: responder.node, writer, values }, items, timeout, done),
+      executeBatch(
+        { node: responder.node, writer, values, omitsContended: hasFirstReads(request) },
+        items,
+        timeout,
+        done,
+      ),
     ),
   )
 }

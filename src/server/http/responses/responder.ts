@@ -61,7 +61,7 @@ export interface ResponderOptions {
 /** The node methods that require no permission. */
 export type UnauthenticatedNode = Pick<
   NodeFacade,
-  'nodeInfo' | 'identity' | 'liveness' | 'readiness' | 'leaseTtlMs' | 'leaseHasKeys'
+  'nodeInfo' | 'identity' | 'liveness' | 'readiness' | 'leaseTtlMs' | 'leaseHasKeys' | 'isContended'
 >
 
 export class Responder {
