@@ -36,6 +36,7 @@ import { ReadBatcher } from './calls/read-batcher.ts'
 import { changesKeys, metadataQuery, ChangeMetadataSource, type AnnotatedCommand } from './sessions/change-metadata.ts'
 import type { RequestKind } from './connection/retry-policy.ts'
 import type { SessionWriter } from './sessions/session-writer.ts'
+import { UpkeepWriter } from './sessions/upkeep-writer.ts'
 import { Drain } from './sessions/drain.ts'
 import { ReleaseOrder } from './sessions/release-order.ts'
 import { WriteOrder } from './sessions/write-order.ts'
@@ -62,6 +63,7 @@ export class ClientCore implements CallHost {
   #running = 0
   readonly #resources = new Set<Closable>()
   readonly #reads: ReadBatcher
+  readonly upkeep: UpkeepWriter
   /** These two fields are set once, immediately after construction, because both objects depend on the core. */
   discovery: Discovery | undefined
   sessions: SessionWriter | undefined
@@ -83,6 +85,7 @@ export class ClientCore implements CallHost {
     this.inflightMax = settings.inflightMax
     this.checks = new WriteChecks(settings.isStrict ?? false)
     this.#reads = new ReadBatcher(this)
+    this.upkeep = new UpkeepWriter(this)
     this.metadata = new ChangeMetadataSource(this, settings.name)
     this.#queue = new CallQueue(
       context,
@@ -96,9 +99,9 @@ export class ClientCore implements CallHost {
     this.#queue.next()
   }
 
-  /** Whether a call can wait at a node without keeping other calls from being sent. */
-  get hasSpareRoom(): boolean {
-    return this.#queue.hasSpareRoom
+  /** Whether this many calls can wait at a node without keeping other calls from being sent. */
+  hasRoomFor(calls: number): boolean {
+    return this.#queue.hasRoomFor(calls)
   }
 
   assertOpen(): void {
@@ -117,15 +120,18 @@ export class ClientCore implements CallHost {
     this.assertOpen()
     if (request.isApart === true) return this.track(new Call(this.context, request, settings))
     const running = this.#queue.mustWait
-      ? this.#queue.wait(request.name, options, () => this.#runNow(request, settings))
+      ? this.#queue.wait(request.name, options, (calledAtMs) => this.#runNow(request, settings, calledAtMs))
       : this.#runNow(request, settings)
     return request.kind === 'read' ? running : this.drain.write(request.name, 'continuation', () => running)
   }
 
-  async #runNow<T>(request: ClientRequest<T>, settings: CallSettings): Promise<T> {
+  async #runNow<T>(request: ClientRequest<T>, settings: CallSettings, queuedAtMs?: number): Promise<T> {
+    const { context } = this
     this.#running++
     try {
-      return await this.track(new Call(this.context, request, settings))
+      const result = await this.track(new Call(context, request, settings))
+      if (queuedAtMs !== undefined) context.timing.progressed(context.clock.now() - queuedAtMs)
+      return result
     } finally {
       this.#running--
       this.ended()
@@ -225,11 +231,11 @@ export class ClientCore implements CallHost {
   }
 
   async #send(command: ClientCommand, options: WriteCallOptions): Promise<AcceptedResult> {
-    const { name, isRepeatable = false } = options
-    if (this.sessions === undefined || isRepeatable) {
-      const kind = isRepeatable ? 'repeatable' : 'write'
-      return this.answer(name, await this.writeWithoutSession(command, { ...options, kind }), command)
-    }
+    const { name } = options
+    this.assertOpen()
+    if (options.isRepeatable === true) return this.answer(name, await this.upkeep.write(command, options), command)
+    if (this.sessions === undefined)
+      return this.answer(name, await this.writeWithoutSession(command, { ...options, kind: 'write' }), command)
     const calledAtMs = this.context.clock.now()
     const written = await this.writeInSession(command, options)
     const outcome = isTooLarge(written) ? await writeInTwoPhases(this, command, options, calledAtMs) : written
@@ -314,7 +320,7 @@ export class ClientCore implements CallHost {
   /** Executes an idempotent command for such work, bypassing the call queue. */
   async writeWhileClosing(command: ClientCommand, name: string, timeoutMs: number | undefined): Promise<void> {
     const attempts = { count: 0 }
-    const request = commandRequest(command, { name, kind: 'repeatable', attempts, isUrgent: true })
+    const request = { ...commandRequest(command, { name, kind: 'repeatable', attempts }), isApart: true }
     // The timeout determines when a silent node is left, which must happen within the time that `close` waits.
     const deadline = this.context.timing.deadline(timeoutMs)
     const timeout = this.#isClosed ? Math.min(deadline.timeoutMs, FINISH_MS_MAX) : deadline
@@ -342,6 +348,7 @@ export class ClientCore implements CallHost {
     this.#queue.end()
     this.sessions?.end()
     this.#reads.end()
+    this.upkeep.end()
     for (const call of this.#calls.values()) call.close()
     await Promise.all([this.sessions?.leave(), this.#finish()])
     if (others.length > 0) await Promise.all(others)
@@ -374,7 +381,7 @@ export function commandRequest(
   command: ClientCommand,
   options: WriteCallOptions & { readonly kind: RequestKind; readonly attempts: { count: number } },
 ): ClientRequest<CommandResult> {
-  const { name, kind, attempts, isUrgent, onlyIn } = options
+  const { name, kind, attempts, onlyIn } = options
   checkCommand(command)
   const body = encodeBatchRequest([command])
   const request = batchRequest({
@@ -389,7 +396,6 @@ export function commandRequest(
       if (item.kind === 'error') throw new ResponseError(failureOfItem(item))
       return item.result
     },
-    isApart: isUrgent,
   })
   return restrictToStore(request, onlyIn)
 }

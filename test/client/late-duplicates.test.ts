@@ -1,6 +1,7 @@
 // Every write of a client's locks, permits, leases and registrations arrives again after their release, in any order.
 import { expect, test } from 'vitest'
 import { decodeBatchRequest, encodeBatchRequest } from '../../src/api/codec/batch-codec.ts'
+import { isReadOnlyTxn } from '../../src/api/operations/table.ts'
 import { memoryPorts } from '../../src/client/connection/memory-endpoints.ts'
 import { Cancellation } from '../../src/client/connection/transport.ts'
 import { Client, TransportError } from '../../src/client/index.ts'
@@ -90,7 +91,7 @@ test.each(rotating(seedsOr(12)))('nothing that was released returns (seed %i)', 
   }
   network.isLost = () => false
   if (prng.chance(1, 3)) await settle(client.close())
-  const commands = network.batches.flatMap((batch) => batch.commands)
+  const commands = network.batches.flatMap((batch) => batch.commands).filter((command) => !isReadOnlyTxn(command))
   expect(commands.filter(({ op, dedup }) => dedup === undefined && !WITHOUT_SESSION.test(op))).toEqual([])
   const opened = commands.filter(({ op }) => op === 'session-open').map(({ session }) => session)
   expect(new Set(opened).size).toBe(opened.length)
@@ -153,5 +154,5 @@ test('a client without sessions still acquires a permit when a request is lost',
   const lost = new Set()
   world.network.isLost = ([{ op }]) => !lost.has(op) && Boolean(lost.add(op))
   await world.settle(USES.permit(world.client, {}).then((release) => release()))
-  expect([...lost]).toEqual(['lease-grant', 'put', 'lease-revoke'])
+  expect([...lost]).toEqual(['lease-grant', 'put', 'txn', 'lease-revoke'])
 })

@@ -19,15 +19,19 @@ export const BATCH_BYTES_MAX = 1_048_576 - 1
 /** How long a proxy's limit is remembered. It may be raised, or later requests may take another route. */
 const LIMIT_KEPT_MS = 60_000
 
-type BatchedCall = Pick<PendingCall<unknown>, 'bytes' | 'deadline' | 'isSettled' | 'batchInFlight' | 'fail'>
+type BatchedCall = Pick<
+  PendingCall<unknown>,
+  'bytes' | 'calledAtMs' | 'deadline' | 'isSettled' | 'batchInFlight' | 'fail'
+>
+type SenderHost = Pick<CallHost, 'context' | 'track'>
 type RequestBuilder<T> = (calls: readonly T[], batchInFlight: InFlightBatch) => ClientRequest<void>
 
 export class BatchSender {
-  readonly #host: CallHost
+  readonly #host: SenderHost
   /** The size of the parts, if a request was recently rejected. */
   #limit: { readonly bytes: number; readonly untilMs: number } | undefined
 
-  constructor(host: CallHost) {
+  constructor(host: SenderHost) {
     this.#host = host
   }
 
@@ -44,6 +48,7 @@ export class BatchSender {
       for (const pending of part) pending.batchInFlight = batchInFlight
       try {
         await this.#host.track(call)
+        context.timing.progressed(context.clock.now() - part[0]!.calledAtMs)
       } catch (error) {
         if (!(error instanceof ClientError)) throw error
         const failed = part.filter((pending) => pending.batchInFlight === batchInFlight)

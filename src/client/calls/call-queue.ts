@@ -47,9 +47,9 @@ export class CallQueue {
     return this.#waiting.size > 0 || this.#inflight() >= this.#limits.inflightMax
   }
 
-  /** True if less than half of `inflightMax` is in use. */
-  get hasSpareRoom(): boolean {
-    return 2 * (this.#inflight() + 1) <= this.#limits.inflightMax
+  /** True if at most half of `inflightMax` would be in use with this many more calls. */
+  hasRoomFor(calls: number): boolean {
+    return 2 * (this.#inflight() + calls) <= this.#limits.inflightMax
   }
 
   /** Queues a call. Rejects with OVERLOADED if `waitingMax` calls are waiting. */

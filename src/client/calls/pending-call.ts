@@ -41,19 +41,19 @@ export abstract class PendingCall<T> {
   isSettled = false
   slot = -1
   batchInFlight: InFlightBatch | undefined
-  readonly #calledAtMs: number
+  readonly calledAtMs: number
   readonly #signal: AbortSignal | undefined
   #resolve!: (value: T) => void
-  #reject!: (error: ClientError) => void
+  #reject!: (error: Error) => void
   #unlisten: (() => void) | undefined
   #attempts = 0
   #lastFailure: AttemptFailure | undefined
 
   constructor({ name, timeoutMs, signal, calledAtMs }: PendingOptions, context: CallContext) {
     this.name = name
-    this.#calledAtMs = calledAtMs ?? context.clock.now()
+    this.calledAtMs = calledAtMs ?? context.clock.now()
     this.#signal = signal
-    this.deadline = context.timing.deadline(timeoutMs, this.#calledAtMs)
+    this.deadline = context.timing.deadline(timeoutMs, this.calledAtMs)
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
@@ -121,7 +121,7 @@ export abstract class PendingCall<T> {
   onTimeout(): void {
     const last = this.#lastFailure
     const why = last === undefined ? '' : `; last failure: ${last.message}`
-    const message = `${this.name} failed: no response within ${Math.round(this.deadline.atMs - this.#calledAtMs)} ms${why}`
+    const message = `${this.name} failed: no response within ${Math.round(this.deadline.atMs - this.calledAtMs)} ms${why}`
     this.#rejectWith('TIMEOUT', message, { retryable: true, cause: last?.cause })
   }
 
@@ -137,6 +137,12 @@ export abstract class PendingCall<T> {
     this.#resolve(value)
   }
 
+  protected reject(error: Error): void {
+    if (this.isSettled) return
+    this.#settle()
+    this.#reject(error)
+  }
+
   #rejectWith(
     code: ClientError['code'],
     message: string,
@@ -146,8 +152,7 @@ export abstract class PendingCall<T> {
     const { outcome } = this
     const text = outcome === 'unknown' ? `${message}${UNKNOWN_HINT}` : message
     const { retryable, status, details, cause } = facts
-    this.#settle()
-    this.#reject(new ClientError(code, text, { outcome, retryable, status, details, attempts: this.#attempts, cause }))
+    this.reject(new ClientError(code, text, { outcome, retryable, status, details, attempts: this.#attempts, cause }))
   }
 
   #settle(): void {

@@ -1,6 +1,7 @@
 // A single-key read in a batch.
 import type { BatchRead, BatchReadResponse } from '../../api/codec/batch-reads.ts'
 import type { CallContext } from '../connection/call-context.ts'
+import type { ResponseHeaders } from '../connection/store-tracking.ts'
 import { GetResult, OCTET_STREAM } from '../entries/entry.ts'
 import { keyString, ownKey, type Key } from '../entries/keys.ts'
 import { checkFreshness } from '../options/option-checks.ts'
@@ -9,7 +10,12 @@ import { PendingCall, type Batcher, type PendingOptions } from './pending-call.t
 
 export interface BatchedReadOptions extends GetOptions {
   /** Receives the store revision of the read, even if the key does not exist. */
-  readonly onRevision?: (revision: number) => void
+  readonly onRevision?: (revision: number, response: ResponseHeaders) => void
+  /**
+   * Set for a read of a transaction: `first`, or the revision to read. If the batch does not return the key, the read
+   * resolves with undefined, and `onRevision` is not called.
+   */
+  readonly inTransaction?: 'first' | number
 }
 
 /** Maximum size of a read apart from its key: the operation, the flags, the key's length and two varints. */
@@ -52,9 +58,13 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
     this.#batcher = batcher
   }
 
-  found(response: BatchReadResponse): void {
-    if (!this.isSettled) this.#onRevision?.(response.revision)
-    this.resolve(resultOfRead(this.#key, response))
+  found(read: BatchReadResponse, response: ResponseHeaders): void {
+    if (!this.isSettled) this.#onRevision?.(read.revision, response)
+    this.resolve(resultOfRead(this.#key, read))
+  }
+
+  skip(): void {
+    this.resolve(undefined)
   }
 
   protected leave(): void {

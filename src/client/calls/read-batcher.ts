@@ -1,19 +1,22 @@
 // Batches the single-key reads made in one turn of the event loop. A slow read delays the rest of its batch, so reads
 // share a batch only if they have the same consistency and timeout.
 import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
+import { FIRST_READS_HEADER, SNAPSHOT_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { ResponseError, type AttemptFailure } from '../connection/responses.ts'
 import { batchRequest, failureOfItem, parseReadOutcomes, worseOf, type BatchReadOutcome } from './batch-request.ts'
-import { BATCH_BYTES_MAX, BatchSender } from './batch-sender.ts'
+import { BatchSender } from './batch-sender.ts'
 import type { CallHost } from '../connection/call-host.ts'
 import { Deadlines } from '../connection/deadlines.ts'
 import type { GetResult } from '../entries/entry.ts'
-import { BatchLimiter } from './batch-limiter.ts'
+import { decide } from '../connection/retry-policy.ts'
+import { BatchQueue } from './batch-queue.ts'
 import type { Key } from '../entries/keys.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { isWaiting, type InFlightBatch, type Batcher } from './pending-call.ts'
 import { PendingRead, type BatchedReadOptions } from './pending-read.ts'
-import { microtask } from '../../lib/microtask.ts'
+
+type InTransaction = BatchedReadOptions['inTransaction']
 
 /** Maximum requests in flight per queue. */
 const REQUESTS_MAX = 64
@@ -55,7 +58,7 @@ export class ReadBatcher {
     const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs, calledAtMs }, this.#host.context)
     if (pending.isSettled) return pending.promise
     this.#all.add(pending)
-    this.#queueOf(pending, knownRevision).add(pending)
+    this.#queueOf(pending, knownRevision, options.inTransaction).add(pending)
     return pending.promise
   }
 
@@ -69,18 +72,18 @@ export class ReadBatcher {
    * node to catch up, and other stale reads do not wait. A revision that the client has not seen may never arrive, so
    * such a read is batched only with reads that have the same `minRevision`.
    */
-  #queueOf({ item, deadline }: PendingRead, knownRevision: number): ReadQueue {
+  #queueOf({ item, deadline }: PendingRead, knownRevision: number, inTransaction: InTransaction): ReadQueue {
     const timeoutMs = deadline.isExact ? deadline.timeoutMs : 0
     const { consistency, minRevision = 0 } = item
     const isUnseen = minRevision > knownRevision
     const awaits = isUnseen ? minRevision : consistency === 'stale' && minRevision > 0 ? 'known' : 'nothing'
     // A numeric key avoids building a string in the common case.
-    const isPlain = consistency === 'linearizable' && !isUnseen
-    const name = isPlain ? timeoutMs : `${consistency} ${awaits} ${timeoutMs}`
+    const isPlain = consistency === 'linearizable' && !isUnseen && inTransaction === undefined
+    const name = isPlain ? timeoutMs : `${consistency} ${awaits} ${timeoutMs} ${inTransaction}`
     let queue = this.#queues.get(name)
     if (queue === undefined) {
       if (this.#queues.size >= QUEUES_KEPT) this.#dropIdleQueues()
-      queue = new ReadQueue(this.#host, this.#all, this.#sender)
+      queue = new ReadQueue(this.#host, this.#all, this.#sender, inTransaction)
       this.#queues.set(name, queue)
     }
     return queue
@@ -96,63 +99,31 @@ class ReadQueue implements Batcher<PendingRead> {
   readonly #host: CallHost
   /** The unsettled reads of all queues. */
   readonly #all: Deadlines<PendingRead>
-  readonly #sender: BatchSender
-  readonly #limiter: BatchLimiter
-  #queue: PendingRead[] = []
-  /** True if the queue contains settled reads. */
-  #hasSettled = false
-  #isScheduled = false
-  /** The current limit on reads per batch; see `#adaptBatchSize`. */
-  #readsMax: number = WIRE_LIMITS.batchCommandsMax
+  readonly #queue: BatchQueue<PendingRead>
+  readonly #inTransaction: InTransaction
 
-  constructor(host: CallHost, all: Deadlines<PendingRead>, sender: BatchSender) {
+  constructor(host: CallHost, all: Deadlines<PendingRead>, sender: BatchSender, inTransaction: InTransaction) {
     this.#host = host
     this.#all = all
-    this.#sender = sender
-    this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
+    this.#inTransaction = inTransaction
+    this.#queue = new BatchQueue(host.context.clock, REQUESTS_MAX, (batch) =>
+      sender.send(batch, (part, batchInFlight) => withHeader(this.#request(part, batchInFlight), inTransaction)),
+    )
   }
 
   get isIdle(): boolean {
-    return this.#queue.length === 0 && this.#limiter.isIdle
+    return this.#queue.isIdle
   }
 
   add(pending: PendingRead): void {
     pending.join(this)
-    this.#queue.push(pending)
-    this.#schedule()
+    this.#queue.add(pending)
   }
 
   settled(pending: PendingRead): void {
     this.#all.delete(pending)
-    if (pending.batchInFlight === undefined) this.#hasSettled = true
+    this.#queue.settled(pending)
     this.#host.ended()
-  }
-
-  /** Schedules a send for the end of this turn of the event loop. */
-  #schedule(): void {
-    if (this.#isScheduled || this.#queue.length === 0) return
-    this.#isScheduled = true
-    microtask(() => {
-      this.#isScheduled = false
-      this.#send()
-    })
-  }
-
-  #send(): void {
-    if (this.#hasSettled) this.#queue = this.#queue.filter(isWaiting)
-    this.#hasSettled = false
-    while (this.#queue.length > 0 && this.#limiter.enter()) void this.#sendBatch(this.#takeBatch())
-  }
-
-  #takeBatch(): PendingRead[] {
-    let bytes = 0
-    let count = 0
-    for (const pending of this.#queue) {
-      bytes += pending.bytes
-      if (count > 0 && (bytes > BATCH_BYTES_MAX || count === this.#readsMax)) break
-      count++
-    }
-    return this.#queue.splice(0, count)
   }
 
   /**
@@ -163,17 +134,10 @@ class ReadQueue implements Batcher<PendingRead> {
   #adaptBatchSize(outcomes: readonly BatchReadOutcome[], responseBytes: number): void {
     let returned = 0
     for (const { kind } of outcomes) if (kind !== 'left-out') returned++
-    if (returned < outcomes.length) this.#readsMax = Math.max(BATCH_READS_MIN, returned)
+    const queue = this.#queue
+    if (returned < outcomes.length) queue.callsMax = Math.max(BATCH_READS_MIN, returned)
     else if (2 * responseBytes <= WIRE_LIMITS.batchReadBytesMax)
-      this.#readsMax = Math.min(2 * this.#readsMax, WIRE_LIMITS.batchCommandsMax)
-  }
-
-  async #sendBatch(batch: readonly PendingRead[]): Promise<void> {
-    try {
-      await this.#sender.send(batch, (part, batchInFlight) => this.#request(part, batchInFlight))
-    } finally {
-      this.#limiter.leave()
-    }
+      queue.callsMax = Math.min(2 * queue.callsMax, WIRE_LIMITS.batchCommandsMax)
   }
 
   /** Builds the request for a batch. Each attempt includes only the unsettled reads. */
@@ -184,8 +148,9 @@ class ReadQueue implements Batcher<PendingRead> {
       if (pending.batchInFlight !== batchInFlight) return
       pending.batchInFlight = undefined
       batchInFlight.settled()
-      this.#queue.push(pending)
+      this.#queue.add(pending)
     }
+    const isOptional = this.#inTransaction !== undefined
     return batchRequest({
       name: batch.length === 1 ? 'get' : `a batch of ${batch.length} gets`,
       kind: 'read',
@@ -198,11 +163,12 @@ class ReadQueue implements Batcher<PendingRead> {
       parse: (response, attempt) => {
         const sent = sentIn[attempt]!
         const outcomes = parseReadOutcomes(response, sent.length)
-        this.#adaptBatchSize(outcomes, response.body.length)
+        if (!isOptional) this.#adaptBatchSize(outcomes, response.body.length)
         let failure: AttemptFailure | undefined
         for (const [at, outcome] of outcomes.entries()) {
           const pending = sent[at]!
-          if (outcome.kind === 'read') pending.found(outcome)
+          if (outcome.kind === 'read') pending.found(outcome, response)
+          else if (isOptional && !isRetried(outcome)) pending.skip()
           else if (outcome.kind === 'left-out') leaveOut(pending)
           else failure = worseOf('read', failure, pending.attemptFailed(failureOfItem(outcome)))
         }
@@ -213,4 +179,15 @@ class ReadQueue implements Batcher<PendingRead> {
       },
     })
   }
+}
+
+/** An error in a batch at one revision may be that of another key. */
+const isRetried = (outcome: BatchReadOutcome): boolean =>
+  outcome.kind === 'error' && decide('read', outcome.code, outcome.outcome) !== 'fail'
+
+function withHeader(request: ClientRequest<void>, inTransaction: InTransaction): ClientRequest<void> {
+  if (inTransaction === undefined) return request
+  const name = inTransaction === 'first' ? FIRST_READS_HEADER : SNAPSHOT_HEADER
+  const headers = { ...request.headers, [name.toLowerCase()]: inTransaction === 'first' ? 'true' : `${inTransaction}` }
+  return { ...request, headers }
 }

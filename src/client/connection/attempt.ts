@@ -213,7 +213,7 @@ export class Attempt implements RequestProgress, RequestFacts {
   }
 }
 
-const timeoutFailure = (afterMs: number, cause: unknown): AttemptFailure => ({
+export const timeoutFailure = (afterMs: number, cause: unknown): AttemptFailure => ({
   kind: 'timeout',
   code: 'TIMEOUT',
   outcome: 'unknown',

@@ -34,14 +34,12 @@ export interface WriteCallOptions extends CallOptions {
   readonly name: string
   /** The note to record in the history. */
   readonly note?: string | undefined
-  /** The command is idempotent and needs no session. */
+  /** The command is idempotent and needs no session. It is sent by `UpkeepWriter`. */
   readonly isRepeatable?: boolean
   /** Default: `new`. */
   readonly admitAs?: WriteKind | undefined
   /** In any other store, the command fails with PRECONDITION_FAILED. */
   readonly onlyIn?: StoreIdentity | undefined
-  /** Bypasses the call queue and uses separate connections. Used for keep-alives. */
-  readonly isUrgent?: boolean
 }
 
 /** The options of an idempotent write for a lease, a lock or a waiter. A shutdown lets it pass. */

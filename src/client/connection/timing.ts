@@ -173,7 +173,7 @@ export class Timing implements DeadlineSource {
     if (tookMs > SLOW_MS) this.responded(kind, 3 * tookMs)
   }
 
-  /** Records the progress of a request that has been running for `ageMs`. */
+  /** Records the progress of a request, or of a call that was queued first, which has been waiting for `ageMs`. */
   progressed(ageMs: number): void {
     if (ageMs > SLOW_MS)
       this.#progressUntilMs = Math.max(this.#progressUntilMs, this.clock.now() + this.#defaultTimeoutMs)

@@ -1,5 +1,5 @@
 // The requests that grant, renew and revoke a lease. Leases, waiters, registrations and candidates share them.
-import type { ClientCommand } from '../../api/commands.ts'
+import type { LeaseGrantCommand } from '../../api/commands.ts'
 import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { Call } from '../connection/call.ts'
@@ -11,6 +11,8 @@ import { hasCode, isOutage, retryTransient, Supervisor, type ErrorPolicy } from 
 import { inBackground, type ClientClock } from '../connection/transport.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
+import type { WriteOutcome } from '../sessions/pending-write.ts'
+import type { SessionWriter } from '../sessions/session-writer.ts'
 import { randomId } from '../sessions/random-id.ts'
 import { isRejection, unexpectedResultError } from '../errors/result-errors.ts'
 import { RenewalBatcher, type Renewal } from './renewal-batcher.ts'
@@ -96,10 +98,14 @@ export async function grant(
 }
 
 /** If the store has no room for the session or its result, the grant is sent without the session. */
-async function grantInSession(core: ClientCore, command: ClientCommand, options: WriteCallOptions): Promise<unknown> {
+async function grantInSession(
+  core: ClientCore,
+  command: LeaseGrantCommand,
+  options: WriteCallOptions,
+): Promise<unknown> {
   const deadline = core.context.timing.deadline(options.timeoutMs)
   while (core.sessions !== undefined) {
-    const written = await core.writeInSession(command, { ...options, timeoutMs: deadline.stepMs })
+    const written = await writeNumbered(core, core.sessions, command, { ...options, timeoutMs: deadline.stepMs })
     if (isRejection(written.result, 'too-many-sessions') || isRejection(written.result, 'too-many-sequences')) break
     // Unlike other writes, a grant is safe to send again in the next session.
     if (!isRejection(written.result, 'session-gone')) return core.answer(options.name, written)
@@ -107,19 +113,31 @@ async function grantInSession(core: ClientCore, command: ClientCommand, options:
   return core.write(command, { ...options, timeoutMs: deadline.stepMs })
 }
 
-/**
- * Renews a lease. Keep-alives are idempotent, so they need no session. They bypass the call queue, where the lease
- * could expire.
- */
+/** Only a grant that has to wait for the session is queued with the application's writes. */
+async function writeNumbered(
+  core: ClientCore,
+  sessions: SessionWriter,
+  command: LeaseGrantCommand,
+  options: WriteCallOptions,
+): Promise<WriteOutcome> {
+  core.assertOpen()
+  const ticket = sessions.takeTicket()
+  if (ticket === undefined) return sessions.write(command, options)
+  let written: WriteOutcome | undefined
+  try {
+    return (written = await core.upkeep.write({ ...command, dedup: ticket.dedup }, options))
+  } finally {
+    ticket.release(written?.result)
+  }
+}
+
+/** Renews a lease. Keep-alives are idempotent, so they need no session. */
 export async function keepAlive(
   core: ClientCore,
   lease: string,
   options: CallOptions,
 ): Promise<Extract<AcceptedResult, { kind: 'lease' }>> {
-  const result = await core.write(
-    { op: 'lease-keep-alive', lease },
-    { ...options, name: 'keepAlive', ...UPKEEP, isUrgent: true },
-  )
+  const result = await core.write({ op: 'lease-keep-alive', lease }, { ...options, name: 'keepAlive', ...UPKEEP })
   if (result.kind !== 'lease') throw unexpectedResultError('keepAlive', result)
   return result
 }

@@ -5,8 +5,10 @@ import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
+import type { WriteOutcome } from '../sessions/pending-write.ts'
 import type { SequenceTicket } from '../sessions/session-writer.ts'
 import { commandRequest, type ClientCore } from '../core.ts'
+import { detached } from '../connection/detached.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import { successfulJson } from '../connection/responses.ts'
@@ -194,6 +196,8 @@ class LockProtocol implements QueueProtocol<number> {
     if (sessions === undefined) return undefined
     const { opener } = sessions
     for (;;) {
+      // Nothing would handle the rejection of a shared attempt that an ended waiter has started.
+      if (supervisor.hasEnded) throw supervisor.cancellation()
       const ticket = sessions.takeTicket()
       if (ticket !== undefined) return ticket
       try {
@@ -210,26 +214,32 @@ class LockProtocol implements QueueProtocol<number> {
     if (supervisor.hasEnded) throw supervisor.cancellation()
     const waitMs = this.#leftMs > 0 ? WAIT_WHILE_RENEWED_MS : 0
     const dedup = this.#ticket && { dedup: this.#ticket.dedup }
-    const command = {
-      ...this.#command,
-      lease: entry.id,
-      ttlMs: entry.ttlMs,
-      waitMs,
-      mustClaim: entry.mustClaim,
-      ...dedup,
-    }
-    const request = commandRequest(command, { name: this.name, kind: 'repeatable', attempts: this.#joins })
+    const { kind, name, owner, value } = this.#command
+    const { id: lease, ttlMs, mustClaim } = entry
+    const command = { op: 'lock', kind, name, owner, value, lease, ttlMs, waitMs, mustClaim, ...dedup } as const
     const mayHaveExisted = entry.mayExist
     entry.mayExist = true
-    // An abort does not cancel this request. The revocation could otherwise overtake it and leave the entry behind.
-    const options = { signal: this.#core.closed, avoidsDuplicates: dedup === undefined }
-    const result = await supervisor.attempts.send(request, options).catch((error: unknown) => {
+    const result = await this.#attempt(supervisor, command).catch((error: unknown) => {
       if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
       if (this.#ticket?.isBlocking() === true) this.releaseTicket(undefined)
       throw error
     })
     this.releaseTicket(result)
     return result.kind === 'replayed' ? result.result : result
+  }
+
+  /** The first attempt shares a batch. A batch may be hedged, so that requires a sequence number. */
+  async #attempt({ attempts, isDetached }: Supervisor, command: LockCommand): Promise<CommandResult> {
+    // An abort does not cancel the attempt. The revocation could otherwise overtake it and leave the entry behind.
+    const [name, signal] = [this.name, this.#core.closed]
+    if (this.#joins.count > 0 || command.dedup === undefined) {
+      const request = commandRequest(command, { name, kind: 'repeatable', attempts: this.#joins })
+      return attempts.send(request, { signal, avoidsDuplicates: command.dedup === undefined })
+    }
+    this.#joins.count++
+    const send = (): Promise<WriteOutcome> =>
+      this.#core.upkeep.join(command, { name, signal, timeoutMs: attempts.limitMs('repeatable') })
+    return (await (isDetached ? detached(send) : send())).result
   }
 
   async awaitTurn(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {

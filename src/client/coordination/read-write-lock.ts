@@ -1,7 +1,7 @@
 // A fair read-write lock: readers do not overtake a waiting writer.
 import type { ClientCore } from '../core.ts'
 import { reportMisuse } from '../errors/misuse.ts'
-import { acquireHold, type Hold, type LineOptions, type MayProceed } from './wait-queue.ts'
+import { acquireHold, type Hold, type LineOptions } from './wait-queue.ts'
 import { checkSurplus } from '../options/surplus-check.ts'
 
 /**
@@ -32,8 +32,6 @@ export class ReadWriteLock {
   }
 
   #acquire(kind: 'read' | 'write', options: LineOptions): Promise<Hold> {
-    const isWriter = (key: string): boolean => key.startsWith(`${this.name}/write/`)
-    const mayProceed: MayProceed = (key, before) => (isWriter(key) ? before.length === 0 : !before.some(isWriter))
-    return acquireHold(this.#core, { prefix: `${this.name}/`, kind, mayProceed }, options)
+    return acquireHold(this.#core, { prefix: `${this.name}/`, kind, permits: 1 }, options)
   }
 }

@@ -2,6 +2,7 @@
 import { Supervisor } from '../connection/supervisor.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkFunction, checkOptions, checkText } from '../options/option-checks.ts'
+import { Cleanups } from './job-markers.ts'
 import { JobRun, type JobCall, type JobHost } from './job-run.ts'
 import type { LockOptions } from './lock-queue.ts'
 
@@ -21,7 +22,7 @@ export class Jobs {
   readonly #host: JobHost
 
   constructor(core: JobHost['core'], withLock: JobHost['withLock']) {
-    this.#host = { core, withLock, queues: new Map() }
+    this.#host = { core, withLock, queues: new Map(), cleanups: new Cleanups(core.context.prng) }
   }
 
   async runOnce(job: string, slot: string | number, body: JobCall['body'], options: RunOnceOptions): Promise<boolean> {

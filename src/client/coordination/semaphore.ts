@@ -28,7 +28,6 @@ export class Semaphore {
    */
   acquire(options: LineOptions = {}): Promise<Hold> {
     checkSurplus('semaphore.acquire', arguments[1])
-    const mayProceed = (_key: string, before: readonly string[]): boolean => before.length < this.permits
-    return acquireHold(this.#core, { prefix: `${this.name}/`, kind: 'permit', mayProceed }, options)
+    return acquireHold(this.#core, { prefix: `${this.name}/`, kind: 'permit', permits: this.permits }, options)
   }
 }

@@ -44,7 +44,7 @@ export async function hasClaims(core: ClientCore, { timeoutMs, signal }: Supervi
 export async function replaceValue(
   core: ClientCore,
   { timeoutMs, signal }: Supervisor,
-  { key, lease, revision }: Entry,
+  { key, lease, revision }: Pick<Entry, 'key' | 'lease' | 'revision'>,
   value: string,
 ): Promise<boolean> {
   try {

@@ -1,9 +1,10 @@
 // The queue that implements semaphores and read-write locks. Each client creates a leased key under a common prefix,
-// and the keys are ordered by creation revision. A client watches the prefix and uses the keys ahead of its own to
-// decide when it may proceed.
+// and the keys are ordered by creation revision. A client counts the keys ahead of its own to decide whether it may
+// proceed. If it may not, it watches the prefix.
 import { UPKEEP } from '../connection/call-host.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
+import { op, when } from '../transactions/txn-steps.ts'
 import { follow, type Follower } from '../watches/change-feed.ts'
 import type { Lease } from './lease.ts'
 import { grant } from './lease-renewal.ts'
@@ -67,8 +68,7 @@ export class Hold {
   }
 }
 
-/** Decides whether the client with this key may proceed, given the keys ahead of it in queue order. */
-export type MayProceed = (key: string, before: readonly string[]) => boolean
+type WaiterKind = 'permit' | 'read' | 'write'
 
 /**
  * Matches a waiter's key after the prefix. Applications may store other keys under the same prefix, such as the jobs
@@ -78,14 +78,17 @@ const WAITER_KEY = /^(?:permit|read|write)\/[0-9a-f]{16}$/
 
 interface KeyQueue {
   readonly prefix: string
-  readonly kind: string
-  readonly mayProceed: MayProceed
+  readonly kind: WaiterKind
+  /** A waiter may proceed if fewer than this many rivals are ahead of it. */
+  readonly permits: number
 }
 
-/** Creates a key under `prefix` and waits until `mayProceed` returns true. */
+/** Creates a key under `prefix` and waits until it may proceed. */
 export async function acquireHold(core: ClientCore, queue: KeyQueue, options: LineOptions): Promise<Hold> {
   checkOptions(options, ALLOWED.line)
   const keyOf = ({ id }: WaiterEntry): string => `${queue.prefix}${queue.kind}/${id}`
+  /** The revision of the key, from its creation until the first look at the queue. */
+  let joinedAt: number | undefined
   const join = async (supervisor: Supervisor, entry: WaiterEntry): Promise<undefined> => {
     const { timeoutMs, signal } = supervisor
     if (!entry.mayExist) entry.mustClaim = outlastsSilence(entry) && (await hasClaims(core, supervisor))
@@ -96,11 +99,16 @@ export async function acquireHold(core: ClientCore, queue: KeyQueue, options: Li
     await grant(core, entry, { timeoutMs, signal }, { isForKey: true })
     // The write needs no session, because a retry does not change the key's position and the key cannot outlive the
     // lease. If the lease has already expired, `awaitTurn` finds no key.
-    await core.write(put, { name: 'put', ...UPKEEP, timeoutMs, signal }).catch((error: unknown) => {
+    const written = await core.write(put, { name: 'put', ...UPKEEP, timeoutMs, signal }).catch((error: unknown) => {
       if (!hasCode(error, 'LEASE_NOT_FOUND') && !hasCode(error, 'PRECONDITION_FAILED')) throw error
     })
+    joinedAt = written?.revision
   }
   const awaitTurn = async (supervisor: Supervisor, entry: WaiterEntry): Promise<true | undefined> => {
+    const own = joinedAt === undefined ? undefined : { key: keyOf(entry), lease: entry.id, revision: joinedAt }
+    joinedAt = undefined
+    const isFree = own !== undefined && (await isUncontended(core, supervisor, queue, own))
+    if (isFree && (!entry.mustClaim || (await replaceValue(core, supervisor, own, CLAIMED)))) return true
     for (;;) {
       const mine = await watchQueue(core, supervisor, queue, keyOf(entry))
       entry.isObsolete = mine !== undefined && isPassedOver(mine)
@@ -119,25 +127,39 @@ export async function acquireHold(core: ClientCore, queue: KeyQueue, options: Li
   return new Hold(lease)
 }
 
-const keysOf = (waiters: readonly Entry[]): string[] => waiters.map(({ keyText }) => keyText)
+/** Whether the key is unchanged, and could proceed even if all other keys were ahead of it. This needs no listing. */
+async function isUncontended(
+  core: ClientCore,
+  { attempts }: Supervisor,
+  { prefix, kind, permits }: KeyQueue,
+  own: { readonly key: string; readonly revision: number },
+): Promise<boolean> {
+  // One range is cheaper than one for each kind. If it has other keys too, the listing tells them apart.
+  const rivals = op.count({ from: `${prefix}${kind === 'read' ? 'write' : 'permit'}/`, to: `${prefix}write0` })
+  const compares = [when(own.key).revision('=', own.revision)]
+  const command = { op: 'txn', compares, success: [rivals.operation], failure: [] } as const
+  const { result } = await attempts.call((options) => core.upkeep.write(command, { ...options, name: 'acquire' }))
+  // The listing also reports a rejection.
+  if (result.kind !== 'txn' || !result.succeeded) return false
+  return rivals.read(result.results[0]!) - (kind === 'read' ? 0 : 1) < permits
+}
 
-/** The waiters that may proceed, but have not claimed their turn. */
-function unclaimedTurns(queue: readonly Entry[], mayProceed: MayProceed): Entry[] {
-  const turns: Entry[] = []
-  for (const [at, waiter] of queue.entries()) {
-    if (!isUnclaimed(waiter)) continue
-    // Nobody behind a blocked waiter may proceed.
-    if (!mayProceed(waiter.keyText, keysOf(queue.slice(0, at)))) break
-    turns.push(waiter)
-  }
-  return turns
+/** Returns the waiters that may proceed. A reader waits only for the writers ahead of it, and any other for all. */
+function admitted(queue: readonly Entry[], permits: number): Entry[] {
+  let writers = 0
+  return queue.filter(({ keyText }, ahead) => {
+    const kind = keyText.split('/').at(-2)
+    const rivals = kind === 'read' ? writers : ahead
+    if (kind === 'write') writers++
+    return rivals < permits
+  })
 }
 
 /** Resolves with the client's own key when it may proceed or was passed over, or with undefined if the key is gone. */
 async function watchQueue(
   core: ClientCore,
   supervisor: Supervisor,
-  { prefix, mayProceed }: KeyQueue,
+  { prefix, permits }: KeyQueue,
   key: string,
 ): Promise<Entry | undefined> {
   const waiters = new Map<string, Entry>()
@@ -155,8 +177,9 @@ async function watchQueue(
       const ahead = [...waiters.values()]
         .filter((other) => other.createRevision < mine.createRevision && !isPassedOver(other))
         .sort((a, b) => a.createRevision - b.createRevision)
-      if (mayProceed(key, keysOf(ahead))) return true
-      silent.update(unclaimedTurns(ahead, mayProceed), event.kind === 'put' && isPassedOver(event.entry))
+      const turns = admitted([...ahead, mine], permits)
+      if (turns.includes(mine)) return true
+      silent.update(turns.filter(isUnclaimed), event.kind === 'put' && isPassedOver(event.entry))
       return false
     },
   }

@@ -287,7 +287,10 @@ export interface ClientOptions {
    * docs/reference/guarantees.md. If false, a write whose response is lost fails with the outcome `unknown`.
    */
   readonly sessions?: boolean | undefined
-  /** Maximum number of calls in flight. Default 10,000. Each key of a `getMany` counts as one call. */
+  /**
+   * Maximum number of calls in flight. Default 10,000. Each key of a `getMany` counts as one call. The limit does not
+   * apply to acquiring, renewing or releasing locks and leases.
+   */
   readonly inflightMax?: number | undefined
   /**
    * Maximum number of calls queued once `inflightMax` is reached. Time in the queue counts toward `timeoutMs`. Further

@@ -1,4 +1,4 @@
-// A write in a session, with its sequence number and its outcome so far.
+// A write in a batch, with its outcome so far, and its sequence number if it is in the session.
 import type { ClientCommand, PutCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { isCoordination } from '../../api/operations/table.ts'
@@ -80,10 +80,14 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
     return true
   }
 
+  override attempted(): void {
+    super.attempted()
+    this.#inFlight++
+  }
+
   /** Returns the command for the next attempt, tagged with its session and sequence number. */
   numbered(session: string, acknowledgedBelow: number): ClientCommand {
     this.attempted()
-    this.#inFlight++
     const dedup = { kind: 'session', session, sequence: this.#sequence, acknowledgedBelow } as const
     const { command } = this
     if (command.op !== 'put' || hasOptionalFields(command)) return { dedup, ...command } as ClientCommand

@@ -1,14 +1,15 @@
-// Reads keys at one store revision, which the first read fixes. Reads that start together share a batch. Any key that
-// the batch does not return at that revision is read with a request of its own, which also reports that key's error.
+// Reads keys at one store revision, which the first read fixes. Reads that start together share a batch. While other
+// transactions of the client are reading, they share it too. Any key that the batch does not return at that revision is
+// read with a request of its own, which can wait for its turn, and also reports that key's error.
 import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
-import { SNAPSHOT_HEADER } from '../../api/headers.ts'
+import { CONFLICTS_HEADER, FIRST_READS_HEADER, SNAPSHOT_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { batchRequest, failureOfItem, parseReadOutcomes, type BatchReadOutcome } from '../calls/batch-request.ts'
+import { batchRequest, failureOfItem, parseReadOutcomes } from '../calls/batch-request.ts'
 import { resultOfRead } from '../calls/pending-read.ts'
 import { getRequest } from '../connection/requests.ts'
 import { header, requiredNumber, ResponseError } from '../connection/responses.ts'
 import { decide } from '../connection/retry-policy.ts'
-import { CursorStore } from '../connection/store-tracking.ts'
+import { CursorStore, storeReplaced, type ResponseHeaders } from '../connection/store-tracking.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
@@ -16,11 +17,24 @@ import { keyString, type Key } from '../entries/keys.ts'
 import type { CallOptions } from '../options/options.ts'
 
 const SNAPSHOT = SNAPSHOT_HEADER.toLowerCase()
+const CONFLICTS = CONFLICTS_HEADER.toLowerCase()
+const FIRST_READS = FIRST_READS_HEADER.toLowerCase()
 const READ = { op: 'read', consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined } as const
 
-/** Nodes before 0.8.0 give a batch no turn. A client that has met one reads keys separately for this long. */
-const UNBATCHED_MS = 60_000
-const unbatchedUntilMs = new WeakMap<ClientCore, number>()
+/** How long a client remembers that a node would let a batch skip the turns of its keys. */
+const OLD_NODE_MS = 60_000
+
+/** What the transactions of one client have in common. */
+interface ClientReads {
+  /** The number of transactions that are waiting for a read. */
+  readers: number
+  /** Set by a node before 0.12.0. Until then, transactions do not share batches. */
+  unsharedUntilMs: number
+  /** Set by a node before 0.8.0. Until then, each key has its own request. */
+  unbatchedUntilMs: number
+}
+
+const ofClient = new WeakMap<ClientCore, ClientReads>()
 
 interface Reading {
   readonly entry: Entry | undefined
@@ -28,77 +42,123 @@ interface Reading {
   readonly revision: number
 }
 
+/** In the order of the keys. Empty if no batch was sent. */
+type Readings = readonly (Reading | undefined)[]
+
 interface ReadGroup {
   readonly keys: Key[]
-  /** In the order of the keys. Empty if no batch was sent. */
-  readonly outcomes: Promise<readonly BatchReadOutcome[]>
+  readonly readings: Promise<Readings>
 }
 
-type FirstHeaders = (key: Key) => Record<string, string>
+/** The conflicts that the read of the first key reports, or undefined if it must not wait for a turn. */
+type ConflictsOf = (key: Key) => number | undefined
+
+const turnHeaders = (conflicts: number | undefined): Record<string, string> =>
+  conflicts === undefined ? {} : { [CONFLICTS]: String(conflicts) }
 
 export class SnapshotReader {
   readonly store = new CursorStore()
   readonly #core: ClientCore
+  readonly #client: ClientReads
   readonly #options: CallOptions
-  readonly #firstHeaders: FirstHeaders
+  readonly #conflictsOf: ConflictsOf
   #first: Promise<Reading> | undefined
   /** The group that has not been sent yet. */
   #open: ReadGroup | undefined
+  #pending = 0
 
-  /** `firstHeaders` returns additional headers for the request that reads the first key. */
-  constructor(core: ClientCore, options: CallOptions, firstHeaders: FirstHeaders) {
+  constructor(core: ClientCore, options: CallOptions, conflictsOf: ConflictsOf) {
+    if (!ofClient.has(core)) ofClient.set(core, { readers: 0, unsharedUntilMs: -Infinity, unbatchedUntilMs: -Infinity })
     this.#core = core
+    this.#client = ofClient.get(core)!
     this.#options = options
-    this.#firstHeaders = firstHeaders
+    this.#conflictsOf = conflictsOf
+  }
+
+  get isReading(): boolean {
+    return this.#pending > 0
   }
 
   read(key: Key): Promise<Reading> {
     if (this.#open === undefined || this.#open.keys.length === WIRE_LIMITS.txnOperationsMax) {
       const keys: Key[] = []
-      this.#open = { keys, outcomes: this.#readGroup(keys, this.#first) }
+      this.#open = { keys, readings: this.#readGroup(keys, this.#first) }
     }
     const reading = this.#readIn(this.#open, key, this.#first)
     this.#first ??= reading
     return reading
   }
 
-  async #readIn({ keys, outcomes }: ReadGroup, key: Key, first: Promise<Reading> | undefined): Promise<Reading> {
+  async #readIn({ keys, readings }: ReadGroup, key: Key, first: Promise<Reading> | undefined): Promise<Reading> {
     const position = keys.push(key) - 1
-    const outcome = (await outcomes)[position]
+    if (this.#pending++ === 0) this.#client.readers++
+    try {
+      const reading = (await readings)[position]
+      const revision = (await first)?.revision
+      if (reading !== undefined && (revision === undefined || reading.revision === revision)) return reading
+      return await this.#readKey(key, revision)
+    } finally {
+      if (--this.#pending === 0) this.#client.readers--
+    }
+  }
+
+  async #readGroup(keys: readonly Key[], first: Promise<Reading> | undefined): Promise<Readings> {
+    // Keys join the group until this completes, which takes at least one microtask.
     const revision = (await first)?.revision
-    if (outcome?.kind === 'read' && (revision === undefined || outcome.revision === revision))
-      return { entry: resultOfRead(key, outcome), revision: outcome.revision }
+    if (this.#open?.keys === keys) this.#open = undefined
+    const conflicts = revision === undefined ? this.#conflictsOf(keys[0]!) : undefined
+    const { readers, unsharedUntilMs, unbatchedUntilMs } = this.#client
+    const nowMs = this.#nowMs
+    if (readers > 1 && (conflicts ?? 0) === 0 && nowMs >= unsharedUntilMs && this.#core.hasRoomFor(keys.length)) {
+      const readings = await Promise.all(keys.map((key) => this.#readShared(key, revision)))
+      if (readings[0] !== undefined) return readings
+    }
+    return keys.length === 1 || nowMs < unbatchedUntilMs ? [] : this.#readBatch(keys, revision, conflicts)
+  }
+
+  async #readShared(key: Key, revision: number | undefined): Promise<Reading | undefined> {
+    const { timeoutMs, signal } = this.#options
+    let read: { readonly revision: number; readonly response: ResponseHeaders } | undefined
+    const onRevision = (at: number, response: ResponseHeaders): void => void (read = { revision: at, response })
+    const entry = await this.#core.get(key, { timeoutMs, signal, onRevision, inTransaction: revision ?? 'first' })
+    if (read === undefined) return undefined
+    if (this.store.advance(read.response)) throw storeReplaced('get')
+    if (revision === undefined && header(read.response, FIRST_READS) === undefined)
+      this.#client.unsharedUntilMs = this.#nowMs + OLD_NODE_MS
+    return { entry, revision: read.revision }
+  }
+
+  #readBatch(keys: readonly Key[], revision: number | undefined, conflicts: number | undefined): Promise<Readings> {
+    const request = batchRequest({
+      name: 'get',
+      kind: 'read',
+      body: () => encodeBatchRequest(keys.map((key) => ({ ...READ, key: keyString(key) }))),
+      parse: (response) => {
+        const outcomes = parseReadOutcomes(response, keys.length)
+        if (header(response, SNAPSHOT) === undefined) this.#client.unbatchedUntilMs = this.#nowMs + OLD_NODE_MS
+        const [head] = outcomes
+        if (head?.kind === 'error' && decide('read', head.code, head.outcome) !== 'fail')
+          throw new ResponseError(failureOfItem(head))
+        return outcomes.map((one, at) =>
+          one.kind === 'read' ? { entry: resultOfRead(keys[at]!, one), revision: one.revision } : undefined,
+        )
+      },
+    })
+    const headers = { ...request.headers, ...turnHeaders(conflicts), [SNAPSHOT]: String(revision ?? 'latest') }
+    return this.store.read(this.#core, { ...request, headers, isPrompt: false }, this.#options)
+  }
+
+  #readKey(key: Key, revision: number | undefined): Promise<Reading> {
     const request = getRequest(key, { revision })
     const parse = (response: TransportResponse, attempt: number): Reading => ({
       entry: request.parse(response, attempt),
       revision: requiredNumber(response, 'quorate-revision'),
     })
-    const headers = revision === undefined ? this.#firstHeaders(key) : request.headers
+    const headers = revision === undefined ? turnHeaders(this.#conflictsOf(key)) : request.headers
     return this.store.read(this.#core, { ...request, headers, parse }, this.#options)
   }
 
-  async #readGroup(keys: readonly Key[], first: Promise<Reading> | undefined): ReadGroup['outcomes'] {
-    // Keys join the group until this completes, which takes at least one microtask.
-    const revision = (await first)?.revision
-    if (this.#open?.keys === keys) this.#open = undefined
-    const core = this.#core
-    const { clock } = core.context
-    if (keys.length === 1 || clock.now() < (unbatchedUntilMs.get(core) ?? -Infinity)) return []
-    const request = batchRequest({
-      name: 'get',
-      kind: 'read',
-      body: () => encodeBatchRequest(keys.map((key) => ({ ...READ, key: keyString(key) }))),
-      parse(response) {
-        const outcomes = parseReadOutcomes(response, keys.length)
-        if (header(response, SNAPSHOT) === undefined) unbatchedUntilMs.set(core, clock.now() + UNBATCHED_MS)
-        const [head] = outcomes
-        if (head?.kind === 'error' && decide('read', head.code, head.outcome) !== 'fail')
-          throw new ResponseError(failureOfItem(head))
-        return outcomes
-      },
-    })
-    const turn = revision === undefined && this.#firstHeaders(keys[0]!)
-    const headers = { ...request.headers, ...turn, [SNAPSHOT]: String(revision ?? 'latest') }
-    return this.store.read(core, { ...request, headers, isPrompt: false }, this.#options)
+  get #nowMs(): number {
+    return this.#core.context.clock.now()
   }
 }

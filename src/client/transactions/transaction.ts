@@ -1,7 +1,6 @@
 // Optimistic transactions. Each attempt reads at one store revision and buffers its writes. The commit is a single
 // atomic command that succeeds only if every key read is unchanged; otherwise the function is called again.
 import type { AddCommand, Compare, DeleteCommand, PutCommand, TxnOperation } from '../../api/commands.ts'
-import { CONFLICTS_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -39,7 +38,6 @@ export interface TransactionOptions extends NotedOptions {
 }
 
 const ATTEMPTS_DEFAULT = 16
-const CONFLICTS = CONFLICTS_HEADER.toLowerCase()
 
 /** Commits a transaction at most once. It is not a method, so that applications do not see it. */
 let finish: (transaction: Transaction) => Promise<boolean>
@@ -62,7 +60,6 @@ export class Transaction {
   readonly #reader: SnapshotReader
   /** The key that is read first, and the number of consecutive attempts that have failed to update it. */
   #contention: { readonly key: KeyString; readonly conflicts: number } | undefined
-  #pendingReads = 0
   #isRunning = true
   readonly #commitOptions: Pick<TransactionOptions, 'fence' | 'note'>
   #committed: Promise<boolean> | undefined
@@ -83,7 +80,7 @@ export class Transaction {
   constructor(core: ClientCore, { timeoutMs, signal, fence, note }: TransactionOptions) {
     this.#core = core
     this.#options = { timeoutMs, signal }
-    this.#reader = new SnapshotReader(core, this.#options, (key) => this.#turnHeaders(keyString(key)))
+    this.#reader = new SnapshotReader(core, this.#options, (key) => this.#conflictsOf(keyString(key)))
     this.#commitOptions = { fence, note }
     core.checks.bypass.attemptStarted()
   }
@@ -101,15 +98,6 @@ export class Transaction {
     if (written !== undefined) return written.entry
     const known = this.#read.get(name)
     if (known !== undefined) return known.entry
-    this.#pendingReads++
-    try {
-      return await this.#readFromStore(key, name)
-    } finally {
-      this.#pendingReads--
-    }
-  }
-
-  async #readFromStore(key: Key, name: KeyString): Promise<Entry | undefined> {
     const { entry } = await this.#reader.read(key)
     if (this.#isRunning && !this.#read.has(name)) this.#core.checks.bypass.readInTransaction(name)
     this.#read.set(name, { revision: entry?.revision ?? 0, entry })
@@ -130,13 +118,13 @@ export class Transaction {
   }
 
   /** Lets the node delay the first read until it is this transaction's turn. */
-  #turnHeaders(key: KeyString): Record<string, string> {
+  #conflictsOf(key: KeyString): number | undefined {
     if (this.#contention?.key !== key) this.#contention = { key, conflicts: 0 }
     const { conflicts } = this.#contention
     // A signal may be a deadline that the node does not know. In the test kit, only a retry may need time to pass.
     const mayWait =
       conflicts > 0 || (this.#options.signal === undefined && this.#core.context.clock.skipsIdleTime !== true)
-    return mayWait && this.#core.hasSpareRoom ? { [CONFLICTS]: String(conflicts) } : {}
+    return mayWait && this.#core.hasRoomFor(1) ? conflicts : undefined
   }
 
   /**
@@ -208,7 +196,7 @@ export class Transaction {
 
   /** Resolves with false if a key that was read has changed. */
   async #commit(fence: FenceOption | undefined, note: string | undefined): Promise<boolean> {
-    if (this.#pendingReads > 0 && this.#writes.size > 0) reportMisuse(this.#core.checks, 'PENDING_READ')
+    if (this.#reader.isReading && this.#writes.size > 0) reportMisuse(this.#core.checks, 'PENDING_READ')
     // All reads share one revision, so a read-only transaction needs no validation.
     if (this.#writes.size === 0) return true
     const readsMax = WIRE_LIMITS.txnOperationsMax

@@ -1,0 +1,208 @@
+// The locks, permits, leases and jobs of many callers share the requests of one client, and keep their guarantees.
+import { expect, test } from 'vitest'
+import { TransportError } from '../../src/client/index.ts'
+import { problemResponse } from '../support/fake-transport.ts'
+import { recordedClient, silence, times } from './recorded-client.ts'
+
+const release = (held) => held.release()
+const JOBS = {
+  lock: (client, name) => client.withLock(name, () => {}),
+  'lock with a long TTL': (client, name) => client.withLock(name, () => {}, { ttlMs: 60_000 }),
+  election: async (client, name) => (await client.election(name).campaign('a')).resign(),
+  lease: async (client) => (await client.lease({ ttlMs: 15_000 })).revoke(),
+  permit: (client, name) => client.semaphore(name, 1).acquire().then(release),
+  'permit with a long TTL': (client, name) => client.semaphore(name, 1).acquire({ ttlMs: 60_000 }).then(release),
+  'permit of a shared semaphore': (client) => client.semaphore('pool', 100).acquire().then(release),
+  'shared read lock': (client) => client.readWriteLock('rw').read().then(release),
+  'write lock': (client, name) => client.readWriteLock(name).write().then(release),
+}
+const UPKEEP = /^(?:lock|unlock|lease-)/
+const codeOf = (call) => call.then(String, ({ code, outcome }) => `${code} ${outcome}`)
+const holdersOf = ({ other }, count) =>
+  Promise.all(times(count, async (nth) => (await other.lockInfo(`l${nth}`)).holder)).then((all) => all.filter(Boolean))
+
+test.each(Object.keys(JOBS))('100 callers share a few requests for a %s, and leave nothing', async (job) => {
+  const world = await recordedClient()
+  await JOBS[job](world.client, 'first')
+  world.sent = []
+  await Promise.all(times(100, (nth) => JOBS[job](world.client, `l${nth}`)))
+  expect(world.sent.length).toBeLessThanOrEqual(6)
+  expect([await holdersOf(world, 100), await world.other.count('')]).toEqual([[], 0])
+})
+
+test('the first lock of a client takes one request for the session, one to join and one to release', async () => {
+  const world = await recordedClient()
+  await JOBS.lock(world.client, 'l')
+  expect(world.sent.map(({ what }) => what)).toEqual(['session-open', 'lock', 'unlock'])
+})
+
+test.each(Object.keys(JOBS).filter((job) => job !== 'permit with a long TTL'))(
+  'a %s passes stuck writes that have used up inflightMax',
+  async (job) => {
+    const world = await recordedClient({ inflightMax: 20 })
+    await world.client.delete('opens the session')
+    world.intercept = ({ items, request }) => (items[0]?.key?.startsWith('bulk') ? silence(request) : undefined)
+    for (let nth = 0; nth < 20; nth++) {
+      void codeOf(world.client.put(`bulk${nth}`, ''))
+      await world.cluster.advance(21)
+    }
+    expect(await codeOf(world.client.get('key'))).toBe('OVERLOADED not-applied')
+    await JOBS[job](world.client, 'l')
+  },
+)
+
+test('locks do not count towards inflightMax, and stuck ones delay others by 20 ms at most', async () => {
+  const world = await recordedClient({ inflightMax: 1 })
+  await world.client.delete('opens the session')
+  world.intercept = ({ items, request }) => (items[0]?.name?.startsWith('stuck') ? silence(request) : undefined)
+  for (let nth = 0; nth < 70; nth++) {
+    void codeOf(world.client.lock(`stuck${nth}`, { timeoutMs: 60_000 }))
+    await world.cluster.advance(21)
+  }
+  const locking = world.client.lock('l')
+  await world.cluster.advance(21)
+  expect([(await locking).token, await world.client.get('key')]).toEqual([1, undefined])
+})
+
+test('a release needs no session, and a join without one has its own request', async () => {
+  const world = await recordedClient({ sessions: false })
+  await Promise.all(times(5, (nth) => JOBS.lock(world.client, `l${nth}`)))
+  expect(world.sizesOf('lock')).toEqual([1, 1, 1, 1, 1])
+  expect(world.sizesOf('unlock').length).toBeLessThan(5)
+  expect(world.sizesOf('session-open')).toEqual([])
+})
+
+test('each caller of a batch gets its own result', async () => {
+  const world = await recordedClient()
+  await world.other.lock('l1')
+  const locks = await Promise.allSettled(times(3, (nth) => world.client.lock(`l${nth}`, { waitMs: 0 })))
+  expect(world.sizesOf('lock')).toEqual([3])
+  expect(locks.map(({ value, reason }) => value?.token ?? reason.code)).toEqual([2, 'LOCKED', 3])
+  expect(locks[1].reason).toMatchObject({ outcome: 'not-applied', attempts: 1 })
+})
+
+test.each([
+  ['is lost', (world, request) => world.forward(request).then(() => Promise.reject(new TransportError('broken', '')))],
+  ['is refused', () => Promise.reject(new TransportError('not-sent', 'refused'))],
+  ['gets NO_LEADER', (_, request) => problemResponse('NO_LEADER', 503)(request)],
+])('if a batch of joins %s, each is retried alone with its sequence number', async (_, fail) => {
+  const world = await recordedClient()
+  world.intercept = ({ items, request }) => (items.length === 3 ? fail(world, request) : undefined)
+  const locks = await world.settle(Promise.all(times(3, (nth) => world.client.lock(`l${nth}`))))
+  const [batch, ...retries] = world.sent.filter(({ what }) => what === 'lock')
+  expect(retries.map(({ items }) => items)).toEqual(expect.arrayContaining(batch.items.map((item) => [item])))
+  expect([retries.length, new Set(locks.map(({ token }) => token))]).toEqual([3, new Set([1, 2, 3])])
+})
+
+test('a join with a short timeout leaves a silent batch, and the others stay', async () => {
+  const world = await recordedClient()
+  await world.client.delete('opens the session')
+  world.intercept = ({ what, items, request }) => {
+    const isSlow = what === 'lock' && items.some(({ name }) => name === 'slow')
+    return isSlow ? silence(request) : undefined
+  }
+  void codeOf(world.client.lock('slow', { timeoutMs: 60_000 }))
+  const locking = world.client.lock('l', { timeoutMs: 900, waitMs: 0 })
+  await world.cluster.advance(600)
+  expect((await locking).token).toBe(1)
+})
+
+test.each([
+  ['abort', 'ABORTED', (_, stop) => stop.abort()],
+  ['close', 'CLOSED', ({ client }) => void client.close()],
+  ['shutdown', 'CLOSED', ({ client }) => void client.shutdown()],
+])('after %s, joins that were in transit leave no entry', async (_, code, end) => {
+  const world = await recordedClient()
+  await world.client.delete('opens the session')
+  const { promise: arrival, resolve: arrive } = withResolvers()
+  world.intercept = ({ what, request }) => (what === 'lock' ? arrival.then(() => world.forward(request)) : undefined)
+  const stop = new AbortController()
+  const calls = Promise.all(times(5, (nth) => codeOf(world.client.lock(`l${nth}`, { signal: stop.signal }))))
+  await world.cluster.advance(1)
+  end(world, stop)
+  await world.cluster.advance(100)
+  expect(world.sizesOf('lease-revoke')).toEqual([])
+  arrive()
+  expect(await world.settle(calls)).toEqual(times(5, () => `${code} not-applied`))
+  expect([world.sizesOf('lock'), await holdersOf(world, 5)]).toEqual([[5], []])
+})
+
+function withResolvers() {
+  let resolve
+  return { promise: new Promise((done) => (resolve = done)), resolve }
+}
+
+test('close rejects the grants that are queued or in flight', async () => {
+  const world = await recordedClient()
+  world.intercept = ({ request }) => silence(request)
+  const calls = []
+  for (let nth = 0; nth < 3; nth++) {
+    calls.push(codeOf(world.client.lease({ ttlMs: 15_000 })))
+    await world.cluster.advance(1)
+  }
+  await world.client.close()
+  expect(await Promise.all(calls)).toEqual(['CLOSED unknown', 'CLOSED unknown', 'CLOSED not-applied'])
+  expect(await codeOf(world.client.keepLeaseAlive('0123456789abcdef'))).toBe('CLOSED not-applied')
+})
+
+test('an aborted grant is not sent, and does not affect its batch', async () => {
+  const world = await recordedClient()
+  const stop = new AbortController()
+  const signals = [undefined, stop.signal, AbortSignal.abort()]
+  const calls = signals.map((signal) => codeOf(world.client.lease({ ttlMs: 15_000, signal }).then(() => 'granted')))
+  stop.abort()
+  expect(await Promise.all(calls)).toEqual(['granted', 'ABORTED not-applied', 'ABORTED not-applied'])
+  expect(world.sizesOf('lease-grant')).toEqual([1])
+})
+
+test('a node that cannot decode a long TTL fails no other call', async () => {
+  const world = await recordedClient()
+  world.intercept = ({ items, request }) =>
+    items.some(({ mustClaim }) => mustClaim) ? problemResponse('BAD_REQUEST', 400)(request) : undefined
+  const jobs = ['lock with a long TTL', 'lock', 'lease']
+  await world.settle(Promise.all(jobs.map((job) => JOBS[job](world.client, job))))
+  expect(world.sent.filter(({ what }) => UPKEEP.test(what)).flatMap(({ items }) => items)).toContainEqual(
+    expect.objectContaining({ op: 'unlock', name: jobs[0] }),
+  )
+})
+
+test.each([
+  ['a permit', ['permit', 'permit'], 'permit', 2],
+  ['a permit', ['read', 'write'], 'permit', 2],
+  ['a reader', ['write'], 'read', 1],
+  ['a writer', ['read'], 'write', 1],
+  ['a writer', ['write'], 'write', 1],
+])('%s waits behind %j', async (_, ahead, kind, permits) => {
+  const { client, other, cluster } = await recordedClient()
+  for (const [nth, each] of ahead.entries()) await other.put(`q/${each}/${String(nth).repeat(16)}`, '')
+  let hasTurn = false
+  const acquiring = kind === 'permit' ? client.semaphore('q', permits).acquire() : client.readWriteLock('q')[kind]()
+  void acquiring.then(() => (hasTurn = true))
+  await cluster.advance(500)
+  expect(hasTurn).toBe(false)
+  await other.delete(`q/${ahead[0]}/${'0'.repeat(16)}`)
+  await acquiring
+})
+
+test('a permit is granted beside keys of the application, but not if its own key was deleted', async () => {
+  const world = await recordedClient()
+  await world.other.put('q/report', '')
+  await JOBS.permit(world.client, 'q')
+  world.intercept = ({ what, request }) =>
+    what === 'txn' ? world.other.deleteRange({ prefix: 'q/' }).then(() => world.forward(request)) : undefined
+  expect(await codeOf(world.client.semaphore('q', 5).acquire())).toBe('LEASE_NOT_FOUND not-applied')
+})
+
+test('a few concurrent jobs all remove their old markers, and many skip most cleanups', async () => {
+  const world = await recordedClient()
+  const runAll = (count, slot) =>
+    Promise.all(times(count, (nth) => world.client.runOnce(`job${nth}`, slot, () => {}, { rememberMs: 1_000 })))
+  await runAll(4, 'a')
+  expect(world.sizesOf('kv')).toHaveLength(4)
+  await runAll(256, 'b')
+  expect(world.inFlightMax).toBeLessThanOrEqual(16)
+  expect(world.sizesOf('kv').length).toBeOneOf([12, 13, 14])
+  await world.cluster.advance(2_000)
+  await runAll(4, 'c')
+  expect(await world.other.count('cron/job3/')).toBe(1)
+})
