@@ -328,8 +328,8 @@ export class Observer {
     this.#members[node]!.changes.push(change)
     if (record.value === undefined) return
     const value = valueText(record.value)
-    // Counters come to equal values again.
-    if (/^-?\d+$/.test(value)) return
+    // Counters come to equal values again, and all permits are empty.
+    if (/^-?\d+$/.test(value) || record.key.includes('/permit/')) return
     const { revision } = record.at
     const before = this.#values.get(value)
     if (before === undefined) this.#values.set(value, revision)

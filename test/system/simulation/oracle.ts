@@ -54,6 +54,8 @@ export const CLIENT_NAMES = { withSessions: 'client', withoutSessions: 'sessionl
  */
 function mayApplyAgain(command: Command, earlier: readonly Application[]): boolean {
   if (isReadOnlyTxn(command)) return true
+  // A retry does not change the position of a permit's key.
+  if (command.op === 'put' && command.key.includes('/permit/')) return true
   if (command.op === 'lease-grant') return command.dedup === undefined
   if (command.op !== 'lock') return !UNIQUE.has(command.op)
   const [client] = command.owner.split('/')

@@ -37,7 +37,9 @@ describe('a cluster under faults keeps its guarantees', () => {
     }
     if (BURSTS.length < 9) return
     const reached = ['burst-completed', 'call-order', 'snapshot-read', 'full-batch', 'large-put', 'body-too-large']
-    expect(Object.keys(counts)).toEqual(expect.arrayContaining([...reached, 'late-replay', 'late-key-replay']))
+    expect(Object.keys(counts)).toEqual(
+      expect.arrayContaining([...reached, 'late-replay', 'late-key-replay', 'burst-lock', 'burst-permit']),
+    )
   })
 
   // A member with a slow disk confirms a session of 2 s after 6 s, so the session's first write is rejected.

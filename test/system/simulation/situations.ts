@@ -66,6 +66,8 @@ export const SITUATIONS = {
   'program-counted': 'a program counted by a transaction',
   'program-lost': 'a program was told that its lock or lease may be lost',
   burst: 'many calls were started without waiting for responses',
+  'burst-lock': 'one of many concurrent callers acquired and released a lock',
+  'burst-permit': 'one of many concurrent callers acquired a permit',
   'burst-completed': 'all calls of concurrent bursts had to succeed, and did',
   'full-batch': 'a node received a batch with the maximum number of items',
   'body-too-large': 'a proxy rejected a batch as too large',

@@ -128,4 +128,41 @@ export const BURST_BUGS: readonly Bug[] = [
     ],
     ...SIMULATION,
   },
+  {
+    id: 'H18',
+    what: 'a batch of several joins omits their sequence numbers, so a late duplicate takes a released lock again',
+    patches: [
+      src(
+        'client/sessions/upkeep-writer.ts',
+        'sent.map(({ command }) => command)',
+        "sent.map(({ command }) => (sent.length > 1 && command.op === 'lock' ? { ...command, dedup: undefined } : command))",
+      ),
+    ],
+    ...SIMULATION,
+  },
+  {
+    id: 'H19',
+    what: 'the results of a batch of joins are assigned in reverse order',
+    patches: [src('client/sessions/upkeep-writer.ts', 'of outcomes.entries()', 'of outcomes.toReversed().entries()')],
+    ...SIMULATION,
+  },
+  {
+    id: 'H20',
+    what: 'a semaphore that counts its keys admits one holder too many',
+    patches: [src('client/coordination/wait-queue.ts', '0 : 1) < permits', '0 : 1) <= permits')],
+    ...SIMULATION,
+  },
+  {
+    id: 'R16',
+    what: 'concurrent transactions read their later keys at the latest revision',
+    patches: [
+      src('client/transactions/snapshot-reader.ts', "inTransaction: revision ?? 'first'", "inTransaction: 'first'"),
+      src(
+        'client/transactions/snapshot-reader.ts',
+        '{ entry, revision: read.revision }',
+        '{ entry, revision: revision ?? read.revision }',
+      ),
+    ],
+    ...SIMULATION,
+  },
 ]

@@ -13,9 +13,11 @@ import type { SimulatedCluster } from '../cluster.ts'
 import { LibraryClient, simulatedClient } from '../library-client.ts'
 import type { SimulatedHttp } from '../simulated-http.ts'
 import type { Caller, Workload } from '../workload.ts'
+import { Holders, type HolderCall } from './holders.ts'
 import type { Wave } from './wave.ts'
 
-export type LibraryCall = 'getMany' | 'transaction' | 'list' | 'count' | 'past get' | 'stale get' | 'txn'
+type SnapshotCall = 'getMany' | 'transaction' | 'stepwise transaction' | 'list' | 'count'
+export type LibraryCall = SnapshotCall | HolderCall | 'past get' | 'stale get' | 'txn'
 
 interface BurstClientOptions {
   readonly name: string
@@ -45,6 +47,7 @@ export class BurstClient {
   readonly #workload: Workload
   readonly #prng: Prng
   readonly #client: Client
+  readonly #holders: Holders
 
   constructor(
     cluster: SimulatedCluster,
@@ -60,6 +63,7 @@ export class BurstClient {
     const limits = prng.chance(1, 4) ? { inflightMax: 100, waitingMax: 100_000 } : {}
     this.#client = simulatedClient(cluster, prng, http, hasSessions, { readFrom, ...limits })
     this.caller = new LibraryClient(cluster, prng, this.#client)
+    this.#holders = new Holders(cluster, prng, this.#client, { name, hasSessions })
   }
 
   /** Resolves with the error code if the call fails. */
@@ -68,6 +72,8 @@ export class BurstClient {
     const floor = observer.revisionMax
     try {
       if (kind === 'txn') await this.#txn(call)
+      else if (kind === 'lock' || kind === 'permit' || kind === 'lease')
+        await this.#holders.call(kind, call.wave, call.timeoutMs)
       else if (kind === 'past get' || kind === 'stale get') await this.#getAt(kind, call)
       else {
         const explains = await this.#snapshot(kind, call)
@@ -85,16 +91,19 @@ export class BurstClient {
     }
   }
 
-  async #snapshot(
-    kind: 'getMany' | 'transaction' | 'list' | 'count',
-    { key, timeoutMs }: BurstCall,
-  ): Promise<Explains> {
+  async #snapshot(kind: SnapshotCall, { key, timeoutMs }: BurstCall): Promise<Explains> {
     const client = this.#client
     if (kind === 'getMany' || kind === 'transaction') {
       const keys = Array.from({ length: this.#prng.pick([2, 12, 12, 100]) }, key)
       const entries = await (kind === 'getMany'
         ? client.getMany(keys, { timeoutMs })
         : client.transaction((tx) => Promise.all(keys.map((each) => tx.get(each))), { timeoutMs }))
+      return (state) => keys.every((each, at) => isSame(entries[at], state.get(each)))
+    }
+    if (kind === 'stepwise transaction') {
+      const keys = [key(), key(), key()]
+      const read = async (tx) => [await tx.get(keys[0]), await tx.get(keys[1]), await tx.get(keys[2])]
+      const entries = await client.transaction(read, { timeoutMs })
       return (state) => keys.every((each, at) => isSame(entries[at], state.get(each)))
     }
     const prefix = key().slice(0, this.#prng.between(1, 2))

@@ -88,6 +88,13 @@ const WAVES = {
     { sender: 'leader', kinds: ['hot put'], calls: 16, turns: 16 },
     ...NODES.map((sender): BurstPlan => ({ sender, kinds: ['hot get'], calls: 120, turns: 120 })),
   ],
+  /** Joins, releases and the reads of transactions share batches, while the same client writes. */
+  holders: (prng) => [
+    { sender: 'first client', kinds: ['lock', 'lock', 'permit', 'lease'], calls: 60, turns: prng.pick([1, 8, 30]) },
+    { sender: 'second client', kinds: ['lock', 'permit'], calls: 16, turns: prng.pick([1, 8]) },
+    { sender: prng.pick(CLIENTS), kinds: ['stepwise transaction'], calls: 40, turns: 20, keys: [3, 8] },
+    { sender: 'first client', kinds: ['write'], calls: 40, turns: 20, keys: [8] },
+  ],
   /** All kinds of call overlap. */
   mixed: (prng) => [
     { sender: prng.pick(CLIENTS), kinds: OTHER_READS, calls: 60, turns: prng.pick([1, 8, 60]) },

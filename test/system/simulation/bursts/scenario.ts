@@ -96,6 +96,7 @@ export class BurstRun {
       await this.#wave(kind, { hasFaults: at >= CALM_WAVES })
     }
     await this.#wave('hot key', { hasFaults: true })
+    await this.#wave('holders', { hasFaults: true })
 
     this.#nemesis.stop()
     healOnly(cluster, members, this.#prng)
