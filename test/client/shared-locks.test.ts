@@ -1,6 +1,8 @@
 // The locks, permits, leases and jobs of many callers share the requests of one client, and keep their guarantees.
 import { expect, test } from 'vitest'
+import { Cancellation } from '../../src/client/connection/transport.ts'
 import { TransportError } from '../../src/client/index.ts'
+import { deferred } from '../../src/lib/deferred.ts'
 import { problemResponse } from '../support/fake-transport.ts'
 import { recordedClient, silence, times } from './recorded-client.ts'
 
@@ -94,18 +96,43 @@ test.each([
   expect([retries.length, new Set(locks.map(({ token }) => token))]).toEqual([3, new Set([1, 2, 3])])
 })
 
-test('a join with a short timeout leaves a silent batch, and the others stay', async () => {
+test.each([
+  ['lock', (client, timeoutMs) => client.lock(`l${timeoutMs}`, { timeoutMs, waitMs: 0 })],
+  ['lease-grant', (client, timeoutMs) => client.lease({ ttlMs: 15_000, timeoutMs })],
+])('a %s shares a batch only with those that have its timeout', async (kind, call) => {
   const world = await recordedClient()
   await world.client.delete('opens the session')
-  world.intercept = ({ what, items, request }) => {
-    const isSlow = what === 'lock' && items.some(({ name }) => name === 'slow')
-    return isSlow ? silence(request) : undefined
-  }
-  void codeOf(world.client.lock('slow', { timeoutMs: 60_000 }))
-  const locking = world.client.lock('l', { timeoutMs: 900, waitMs: 0 })
-  await world.cluster.advance(600)
-  expect((await locking).token).toBe(1)
+  await Promise.allSettled([undefined, 500, 5_000, 500].map((timeoutMs) => call(world.client, timeoutMs)))
+  expect(world.sizesOf(kind)).toEqual([1, 2, 1])
 })
+
+test('a release does not wait for the count of a permit', async () => {
+  const world = await recordedClient()
+  const lease = await world.client.lease({ ttlMs: 15_000 })
+  await world.client.delete('opens the session')
+  world.intercept = ({ items, request }) => (items.some(({ op }) => op === 'txn') ? silence(request) : undefined)
+  for (let nth = 0; nth < 3; nth++) {
+    void codeOf(world.client.semaphore('q', 5).acquire())
+    await world.cluster.advance(1)
+  }
+  await lease.revoke()
+})
+
+/** Starts five joins, whose request arrives when the returned function is called. */
+async function joinsInTransit(world, signalOf) {
+  await world.client.delete('opens the session')
+  const arrival = deferred()
+  world.intercept = ({ what, items, request }) =>
+    what === 'lock' && items.length > 1
+      ? Promise.race([
+          arrival.promise.then(() => world.forward({ ...request, cancellation: new Cancellation() })),
+          silence(request),
+        ])
+      : undefined
+  const calls = times(5, (nth) => codeOf(world.client.lock(`l${nth}`, { signal: signalOf(nth) }).then(() => 'held')))
+  await world.cluster.advance(1)
+  return () => (arrival.resolve(), world.settle(Promise.all(calls)))
+}
 
 test.each([
   ['abort', 'ABORTED', (_, stop) => stop.abort()],
@@ -113,24 +140,38 @@ test.each([
   ['shutdown', 'CLOSED', ({ client }) => void client.shutdown()],
 ])('after %s, joins that were in transit leave no entry', async (_, code, end) => {
   const world = await recordedClient()
-  await world.client.delete('opens the session')
-  const { promise: arrival, resolve: arrive } = withResolvers()
-  world.intercept = ({ what, request }) => (what === 'lock' ? arrival.then(() => world.forward(request)) : undefined)
   const stop = new AbortController()
-  const calls = Promise.all(times(5, (nth) => codeOf(world.client.lock(`l${nth}`, { signal: stop.signal }))))
-  await world.cluster.advance(1)
+  const arrive = await joinsInTransit(world, () => stop.signal)
   end(world, stop)
-  await world.cluster.advance(100)
+  await world.cluster.advance(600)
   expect(world.sizesOf('lease-revoke')).toEqual([])
-  arrive()
-  expect(await world.settle(calls)).toEqual(times(5, () => `${code} not-applied`))
+  expect(await arrive()).toEqual(times(5, () => `${code} not-applied`))
   expect([world.sizesOf('lock'), await holdersOf(world, 5)]).toEqual([[5], []])
 })
 
-function withResolvers() {
-  let resolve
-  return { promise: new Promise((done) => (resolve = done)), resolve }
-}
+test('one aborted waiter keeps a slow batch from being cancelled early', async () => {
+  const world = await recordedClient()
+  const stop = new AbortController()
+  const arrive = await joinsInTransit(world, (nth) => (nth === 4 ? stop.signal : undefined))
+  stop.abort()
+  await world.cluster.advance(600)
+  expect(await arrive()).toEqual(['held', 'held', 'held', 'held', 'ABORTED not-applied'])
+  expect(await holdersOf(world, 5)).toHaveLength(4)
+})
+
+test('otherwise, all waiters leave a silent batch after 250 ms', async () => {
+  const world = await recordedClient()
+  await joinsInTransit(world, () => undefined)
+  await world.cluster.advance(300)
+  expect(await holdersOf(world, 5)).toHaveLength(5)
+})
+
+test('joins are sent separately if a proxy rejects their batch', async () => {
+  const world = await recordedClient()
+  world.intercept = ({ items }) => (items.length > 1 ? { status: 413, headers: {}, body: Buffer.of() } : undefined)
+  await Promise.all(times(3, (nth) => world.client.lock(`l${nth}`)))
+  expect(world.sizesOf('lock')).toEqual([3, 1, 1, 1])
+})
 
 test('close rejects the grants that are queued or in flight', async () => {
   const world = await recordedClient()

@@ -4,9 +4,13 @@ import { microtask } from '../../lib/microtask.ts'
 import type { ClientClock } from '../connection/transport.ts'
 import { BatchLimiter } from './batch-limiter.ts'
 import { BATCH_BYTES_MAX } from './batch-sender.ts'
-import { isWaiting, type PendingCall } from './pending-call.ts'
+import { isWaiting, type InFlightBatch } from './pending-call.ts'
 
-type QueuedCall = Pick<PendingCall<unknown>, 'bytes' | 'isSettled' | 'batchInFlight'>
+export interface QueuedCall {
+  readonly bytes: number
+  readonly isSettled: boolean
+  readonly batchInFlight?: InFlightBatch | undefined
+}
 
 export class BatchQueue<T extends QueuedCall> {
   /** The limit on calls per batch. */
@@ -65,5 +69,22 @@ export class BatchQueue<T extends QueuedCall> {
     } finally {
       this.#limiter.leave()
     }
+  }
+}
+
+/** Idle queues are dropped once there are this many. Most applications use a few. */
+const QUEUES_KEPT = 16
+
+/** The queues of calls that must not share a request, for example because their timeouts differ. */
+export class QueuesByName<Q extends { readonly isIdle: boolean }> {
+  readonly #queues = new Map<string | number, Q>()
+
+  get(name: string | number, create: () => Q): Q {
+    let queue = this.#queues.get(name)
+    if (queue !== undefined) return queue
+    if (this.#queues.size >= QUEUES_KEPT)
+      for (const [other, { isIdle }] of this.#queues) if (isIdle) this.#queues.delete(other)
+    this.#queues.set(name, (queue = create()))
+    return queue
   }
 }

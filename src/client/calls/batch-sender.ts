@@ -23,15 +23,14 @@ type BatchedCall = Pick<
   PendingCall<unknown>,
   'bytes' | 'calledAtMs' | 'deadline' | 'isSettled' | 'batchInFlight' | 'fail'
 >
-type SenderHost = Pick<CallHost, 'context' | 'track'>
 type RequestBuilder<T> = (calls: readonly T[], batchInFlight: InFlightBatch) => ClientRequest<void>
 
 export class BatchSender {
-  readonly #host: SenderHost
+  readonly #host: CallHost
   /** The size of the parts, if a request was recently rejected. */
   #limit: { readonly bytes: number; readonly untilMs: number } | undefined
 
-  constructor(host: SenderHost) {
+  constructor(host: CallHost) {
     this.#host = host
   }
 

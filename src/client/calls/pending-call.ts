@@ -44,7 +44,7 @@ export abstract class PendingCall<T> {
   readonly calledAtMs: number
   readonly #signal: AbortSignal | undefined
   #resolve!: (value: T) => void
-  #reject!: (error: Error) => void
+  #reject!: (error: ClientError) => void
   #unlisten: (() => void) | undefined
   #attempts = 0
   #lastFailure: AttemptFailure | undefined
@@ -137,12 +137,6 @@ export abstract class PendingCall<T> {
     this.#resolve(value)
   }
 
-  protected reject(error: Error): void {
-    if (this.isSettled) return
-    this.#settle()
-    this.#reject(error)
-  }
-
   #rejectWith(
     code: ClientError['code'],
     message: string,
@@ -152,7 +146,8 @@ export abstract class PendingCall<T> {
     const { outcome } = this
     const text = outcome === 'unknown' ? `${message}${UNKNOWN_HINT}` : message
     const { retryable, status, details, cause } = facts
-    this.reject(new ClientError(code, text, { outcome, retryable, status, details, attempts: this.#attempts, cause }))
+    this.#settle()
+    this.#reject(new ClientError(code, text, { outcome, retryable, status, details, attempts: this.#attempts, cause }))
   }
 
   #settle(): void {

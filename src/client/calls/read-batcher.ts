@@ -10,7 +10,7 @@ import type { CallHost } from '../connection/call-host.ts'
 import { Deadlines } from '../connection/deadlines.ts'
 import type { GetResult } from '../entries/entry.ts'
 import { decide } from '../connection/retry-policy.ts'
-import { BatchQueue } from './batch-queue.ts'
+import { BatchQueue, QueuesByName } from './batch-queue.ts'
 import type { Key } from '../entries/keys.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { isWaiting, type InFlightBatch, type Batcher } from './pending-call.ts'
@@ -24,15 +24,12 @@ const REQUESTS_MAX = 64
 /** Lower bound for the adaptive limit on reads per batch. */
 const BATCH_READS_MIN = 2
 
-/** Idle queues are dropped once there are this many. Most applications use one or two. */
-const QUEUES_KEPT = 16
-
 export class ReadBatcher {
   readonly #host: CallHost
   readonly #all: Deadlines<PendingRead>
   readonly #sender: BatchSender
   /** Keyed by consistency and timeout. */
-  readonly #queues = new Map<string | number, ReadQueue>()
+  readonly #queues = new QueuesByName<ReadQueue>()
 
   constructor(host: CallHost) {
     this.#host = host
@@ -80,17 +77,7 @@ export class ReadBatcher {
     // A numeric key avoids building a string in the common case.
     const isPlain = consistency === 'linearizable' && !isUnseen && inTransaction === undefined
     const name = isPlain ? timeoutMs : `${consistency} ${awaits} ${timeoutMs} ${inTransaction}`
-    let queue = this.#queues.get(name)
-    if (queue === undefined) {
-      if (this.#queues.size >= QUEUES_KEPT) this.#dropIdleQueues()
-      queue = new ReadQueue(this.#host, this.#all, this.#sender, inTransaction)
-      this.#queues.set(name, queue)
-    }
-    return queue
-  }
-
-  #dropIdleQueues(): void {
-    for (const [name, queue] of this.#queues) if (queue.isIdle) this.#queues.delete(name)
+    return this.#queues.get(name, () => new ReadQueue(this.#host, this.#all, this.#sender, inTransaction))
   }
 }
 

@@ -213,7 +213,7 @@ export class Attempt implements RequestProgress, RequestFacts {
   }
 }
 
-export const timeoutFailure = (afterMs: number, cause: unknown): AttemptFailure => ({
+const timeoutFailure = (afterMs: number, cause: unknown): AttemptFailure => ({
   kind: 'timeout',
   code: 'TIMEOUT',
   outcome: 'unknown',

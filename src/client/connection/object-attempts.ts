@@ -35,6 +35,8 @@ export interface SendOptions {
   readonly signal?: AbortSignal
   /** A late duplicate would have an effect, so a silent attempt gets its full time. */
   readonly avoidsDuplicates?: boolean
+  /** The objects on whose behalf the request is sent. Default: this one. */
+  readonly owners?: readonly AttemptOwner[]
 }
 
 export interface WaitLimit {
@@ -89,7 +91,7 @@ export class ObjectAttempts {
 
   /** Sends a request once. */
   async send<T>(request: ClientRequest<T>, options: SendOptions = {}): Promise<T> {
-    const { waitMs = 0, signal = this.#owner.signal, avoidsDuplicates = false } = options
+    const { waitMs = 0, signal = this.#owner.signal, avoidsDuplicates = false, owners = [this.#owner] } = options
     const { method, path, headers, kind } = request
     const attempt = this.start('leader')
     const isLongPoll = waitMs > 0
@@ -97,7 +99,7 @@ export class ObjectAttempts {
     const isExpendable =
       !isLongPoll && this.#owner.failures === 0 && hasSpareAttempt(this.limitMs(kind), this.#owner.leftMs)
     const leavesEarly = isExpendable && !avoidsDuplicates && !attempt.isDetached
-    const earlyTimer = leavesEarly ? this.#leaveEarly(attempt, request) : undefined
+    const earlyTimer = leavesEarly ? this.#leaveEarly(attempt, request, owners) : undefined
     try {
       const query = [...request.query, this.timeoutParameter(kind)]
       const body = request.body?.(0)
@@ -120,13 +122,17 @@ export class ObjectAttempts {
   }
 
   /** Cancels the attempt when a call would hedge early. Its failure then does not count against the endpoint. */
-  #leaveEarly(attempt: Attempt, request: ClientRequest<unknown>): { cancel(): void } | undefined {
+  #leaveEarly(
+    attempt: Attempt,
+    request: ClientRequest<unknown>,
+    owners: readonly AttemptOwner[],
+  ): { cancel(): void } | undefined {
     const { context } = this.#owner
     const waitMs = context.timing.earlyHedgeMs(request.kind, this.limitMs(request.kind))
     if (waitMs === undefined) return undefined
     return whenSilent(context, attempt, request, waitMs, () => {
       // An aborted waiter makes no further attempt, and needs the response before it removes its entry.
-      if (this.#owner.state === 'ended') return
+      if (owners.some(({ state }) => state === 'ended')) return
       this.#current = undefined
       if (this.#retries.hasUntried) attempt.doubted()
       else attempt.markOverdue()

@@ -5,10 +5,8 @@ import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
-import type { WriteOutcome } from '../sessions/pending-write.ts'
 import type { SequenceTicket } from '../sessions/session-writer.ts'
 import { commandRequest, type ClientCore } from '../core.ts'
-import { detached } from '../connection/detached.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import { successfulJson } from '../connection/responses.ts'
@@ -20,6 +18,7 @@ import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 import { randomId } from '../sessions/random-id.ts'
 import { lockedDetail, REJECTIONS } from '../../api/rejections.ts'
 import { asClause, isRejection, rejectionError, unexpectedResultError } from '../errors/result-errors.ts'
+import { joinInBatch } from './join-batcher.ts'
 import type { Lease } from './lease.ts'
 import { outlastsSilence, waitInQueue, type QueueProtocol, type WaiterEntry } from './waiter.ts'
 
@@ -228,18 +227,16 @@ class LockProtocol implements QueueProtocol<number> {
     return result.kind === 'replayed' ? result.result : result
   }
 
-  /** The first attempt shares a batch. A batch may be hedged, so that requires a sequence number. */
-  async #attempt({ attempts, isDetached }: Supervisor, command: LockCommand): Promise<CommandResult> {
-    // An abort does not cancel the attempt. The revocation could otherwise overtake it and leave the entry behind.
-    const [name, signal] = [this.name, this.#core.closed]
-    if (this.#joins.count > 0 || command.dedup === undefined) {
-      const request = commandRequest(command, { name, kind: 'repeatable', attempts: this.#joins })
-      return attempts.send(request, { signal, avoidsDuplicates: command.dedup === undefined })
+  /** An abort does not cancel the request. The revocation could otherwise overtake it and leave the entry behind. */
+  async #attempt(supervisor: Supervisor, command: LockCommand): Promise<CommandResult> {
+    const avoidsDuplicates = command.dedup === undefined
+    if (this.#joins.count === 0 && !avoidsDuplicates) {
+      this.#joins.count++
+      const result = await joinInBatch(this.#core, supervisor, command)
+      if (result !== undefined) return result
     }
-    this.#joins.count++
-    const send = (): Promise<WriteOutcome> =>
-      this.#core.upkeep.join(command, { name, signal, timeoutMs: attempts.limitMs('repeatable') })
-    return (await (isDetached ? detached(send) : send())).result
+    const request = commandRequest(command, { name: this.name, kind: 'repeatable', attempts: this.#joins })
+    return supervisor.attempts.send(request, { signal: this.#core.closed, avoidsDuplicates })
   }
 
   async awaitTurn(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {

@@ -1,98 +1,60 @@
-// Sends the commands that acquire, renew and release locks and leases. They are safe to retry, or have a sequence
+// Sends the commands that grant, renew and release leases and locks. They are safe to retry, or have a sequence
 // number already, so they wait for no session. They share batches only with each other, and neither `inflightMax` nor
 // a limit on connections applies, so the application's bulk writes cannot delay them.
 import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
-import type { ClientCommand, LockCommand } from '../../api/commands.ts'
-import type { StoreIdentity } from '../../api/store-identity.ts'
-import { BatchQueue } from '../calls/batch-queue.ts'
+import type { ClientCommand } from '../../api/commands.ts'
+import { formatStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
+import { BatchQueue, QueuesByName } from '../calls/batch-queue.ts'
 import { batchRequest, checkCommand, failureOfItem, parseCommandOutcomes, worseOf } from '../calls/batch-request.ts'
 import { BatchSender } from '../calls/batch-sender.ts'
-import { isWaiting, type Batcher } from '../calls/pending-call.ts'
-import { timeoutFailure } from '../connection/attempt.ts'
-import type { CallContext } from '../connection/call-context.ts'
+import { isWaiting } from '../calls/pending-call.ts'
 import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
 import { Deadlines } from '../connection/deadlines.ts'
 import { restrictToStore, type ClientRequest } from '../connection/requests.ts'
 import { ResponseError, type AttemptFailure } from '../connection/responses.ts'
 import { PendingWrite, type WriteOutcome } from './pending-write.ts'
 
-/** It ends at the first failure, because the waiter's supervisor decides about retries. */
-class PendingJoin extends PendingWrite {
-  override attemptEnded(failure: AttemptFailure): void {
-    super.attemptEnded(failure)
-    this.reject(new ResponseError({ ...failure, outcome: this.outcome }))
-  }
-
-  override onTimeout(): void {
-    this.reject(new ResponseError({ ...timeoutFailure(this.deadline.timeoutMs, undefined), outcome: this.outcome }))
-  }
-}
-
-/** Each has its own batches. Nodes of 0.5.0 and earlier reject a whole batch if a join in it has `mustClaim`. */
-const GROUPS = { write: {}, join: {}, claimingJoin: {} } as const
-
 export class UpkeepWriter {
-  readonly #context: CallContext
+  readonly #host: CallHost
   readonly #all: Deadlines<PendingWrite>
   readonly #sender: BatchSender
-  /** `close` does not cancel its requests. They end with their last join. */
-  readonly #joinSender: BatchSender
-  /** By group, or by the store to which the commands are restricted. */
-  readonly #queues = new WeakMap<object, UpkeepQueue>()
+  readonly #queues = new QueuesByName<BatchQueue<PendingWrite>>()
 
   constructor(host: CallHost) {
-    const { context } = host
-    this.#context = context
-    this.#all = new Deadlines(context.clock)
+    this.#host = host
+    this.#all = new Deadlines(host.context.clock)
     this.#sender = new BatchSender(host)
-    this.#joinSender = new BatchSender({ context, track: (call) => call.run() })
   }
 
   write(command: ClientCommand, { name, signal, timeoutMs, onlyIn }: WriteCallOptions): Promise<WriteOutcome> {
-    const pending = new PendingWrite(command, { name, signal, timeoutMs, bytes: checkCommand(command) }, this.#context)
-    return this.#queueOf(onlyIn ?? GROUPS.write, this.#sender, onlyIn).add(pending)
-  }
-
-  /** Makes one attempt, which may be hedged, and rejects with its ResponseError. Only its signal cancels it. */
-  join(command: LockCommand, { name, signal, timeoutMs }: WriteCallOptions): Promise<WriteOutcome> {
-    const pending = new PendingJoin(command, { name, signal, timeoutMs, bytes: checkCommand(command) }, this.#context)
-    return this.#queueOf(command.mustClaim === true ? GROUPS.claimingJoin : GROUPS.join, this.#joinSender).add(pending)
+    const { context } = this.#host
+    const pending = new PendingWrite(command, { name, signal, timeoutMs, bytes: checkCommand(command) }, context)
+    if (pending.isSettled) return pending.promise
+    const { deadline } = pending
+    // A batch takes as long as its slowest command, and has the longest of their timeouts.
+    const group = `${command.op} ${deadline.isExact && deadline.timeoutMs} ${onlyIn && formatStoreIdentity(onlyIn)}`
+    const queue = this.#queues.get(group, () => this.#newQueue(onlyIn))
+    pending.join({
+      settled: () => {
+        this.#all.delete(pending)
+        queue.settled(pending)
+      },
+    })
+    this.#all.add(pending)
+    queue.add(pending)
+    return pending.promise
   }
 
   /** Rejects all writes with CLOSED. */
   end(): void {
-    for (const pending of this.#all.all()) if (!(pending instanceof PendingJoin)) pending.interrupt('CLOSED')
+    for (const pending of this.#all.all()) pending.interrupt('CLOSED')
   }
 
-  #queueOf(group: object, sender: BatchSender, onlyIn?: StoreIdentity): UpkeepQueue {
-    if (!this.#queues.has(group)) this.#queues.set(group, new UpkeepQueue(this.#context, this.#all, sender, onlyIn))
-    return this.#queues.get(group)!
-  }
-}
-
-class UpkeepQueue implements Batcher<PendingWrite> {
-  readonly #all: Deadlines<PendingWrite>
-  readonly #queue: BatchQueue<PendingWrite>
-
-  constructor({ clock }: CallContext, all: Deadlines<PendingWrite>, sender: BatchSender, onlyIn?: StoreIdentity) {
-    this.#all = all
-    // Without a maximum, requests that are being retried delay the others by at most the limiter's interval.
-    this.#queue = new BatchQueue(clock, Infinity, (batch) =>
-      sender.send(batch, (part) => restrictToStore(requestOf(part), onlyIn)),
+  /** It has no maximum, so requests that are being retried delay the others by at most the limiter's interval. */
+  #newQueue(onlyIn: StoreIdentity | undefined): BatchQueue<PendingWrite> {
+    return new BatchQueue(this.#host.context.clock, Infinity, (batch) =>
+      this.#sender.send(batch, (part) => restrictToStore(requestOf(part), onlyIn)),
     )
-  }
-
-  add(pending: PendingWrite): Promise<WriteOutcome> {
-    if (pending.isSettled) return pending.promise
-    pending.join(this)
-    this.#all.add(pending)
-    this.#queue.add(pending)
-    return pending.promise
-  }
-
-  settled(pending: PendingWrite): void {
-    this.#all.delete(pending)
-    this.#queue.settled(pending)
   }
 }
 

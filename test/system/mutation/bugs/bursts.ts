@@ -133,9 +133,9 @@ export const BURST_BUGS: readonly Bug[] = [
     what: 'a batch of several joins omits their sequence numbers, so a late duplicate takes a released lock again',
     patches: [
       src(
-        'client/sessions/upkeep-writer.ts',
-        'sent.map(({ command }) => command)',
-        "sent.map(({ command }) => (sent.length > 1 && command.op === 'lock' ? { ...command, dedup: undefined } : command))",
+        'client/coordination/join-batcher.ts',
+        'batch.map(({ command }) => command)',
+        'batch.map(({ command }) => (batch.length > 1 ? { ...command, dedup: undefined } : command))',
       ),
     ],
     ...SIMULATION,
@@ -143,7 +143,7 @@ export const BURST_BUGS: readonly Bug[] = [
   {
     id: 'H19',
     what: 'the results of a batch of joins are assigned in reverse order',
-    patches: [src('client/sessions/upkeep-writer.ts', 'of outcomes.entries()', 'of outcomes.toReversed().entries()')],
+    patches: [src('client/coordination/join-batcher.ts', 'of items.entries()', 'of items.toReversed().entries()')],
     ...SIMULATION,
   },
   {
