@@ -519,8 +519,7 @@ export class Client {
       drain.admit('withLock')
       return asLockedCall(() => body(lock))
     }
-    const run = async (): Promise<T> => runLocked(await this.lock(name, options), start, options.timeoutMs)
-    const running = run()
+    const running = runLocked(this.#core, this.lock(name, options), start, options?.timeoutMs)
     drain.track(running, { kind: 'with-lock' })
     return await running
   }

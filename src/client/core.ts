@@ -104,6 +104,10 @@ export class ClientCore implements CallHost {
     return this.#queue.hasRoomFor(calls)
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
   assertOpen(): void {
     if (!this.#isClosed) return
     throw new ClientError('CLOSED', 'the client is closed; create a new Client', {

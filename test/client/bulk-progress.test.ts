@@ -8,7 +8,7 @@ const CALLS = {
 }
 
 /** One call at a time, each of which takes 400 ms. */
-async function load(kind, count, { freezesAtMs = Infinity, timeoutMs = undefined } = {}) {
+async function load(kind, count, { freezesAtMs = Infinity, timeoutMs } = {}) {
   const world = scriptedWorld({ nodes: ['a'], inflightMax: 1, waitingMax: 1_000, timeoutMs })
   world.react = ({ atMs }) => (atMs < freezesAtMs ? 400 : 'silent')
   const results = Promise.allSettled(Array.from({ length: count }, () => CALLS[kind](world.client)))

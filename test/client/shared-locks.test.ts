@@ -1,5 +1,5 @@
 // The locks, permits, leases and jobs of many callers share the requests of one client, and keep their guarantees.
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { Cancellation } from '../../src/client/connection/transport.ts'
 import { TransportError } from '../../src/client/index.ts'
 import { deferred } from '../../src/lib/deferred.ts'
@@ -246,4 +246,25 @@ test('a few concurrent jobs all remove their old markers, and many skip most cle
   await world.cluster.advance(2_000)
   await runAll(4, 'c')
   expect(await world.other.count('cron/job3/')).toBe(1)
+})
+
+test('no function starts after another one of its batch has closed the client', async () => {
+  const world = await recordedClient()
+  await world.client.delete('opens the session')
+  vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => vi.restoreAllMocks())
+  const body = () => (void world.client.close(), 'ran')
+  const calls = Promise.all(times(3, (nth) => codeOf(world.client.withLock(`l${nth}`, body))))
+  expect(await world.settle(calls)).toEqual(['ran', 'CLOSED not-applied', 'CLOSED not-applied'])
+  expect(await holdersOf(world, 3)).toHaveLength(1)
+})
+
+test('a permit lists its queue if the count is denied, and retries if it is unavailable', async () => {
+  const world = await recordedClient()
+  world.intercept = ({ what, request }) =>
+    what === 'txn' ? problemResponse('PERMISSION_DENIED', 403)(request) : undefined
+  await world.settle(JOBS.permit(world.client, 'q'))
+  world.intercept = ({ what, request }) => (what === 'txn' ? silence(request) : undefined)
+  await world.settle(JOBS.permit(world.client, 'q'))
+  expect(world.sizesOf('kv')).toHaveLength(2)
 })

@@ -62,8 +62,11 @@ test('transactions at different revisions do not share a batch', async () => {
 test('values that do not fit into the shared response are read separately', async () => {
   const { client, other } = await recordedClient()
   await Promise.all(times(4, (nth) => other.put(`k${nth}`, Buffer.alloc(900_000, nth))))
-  const read = async (tx, nth) => [(await tx.get(`k${nth}`)).value[0], (await tx.get(`k${3 - nth}`)).value[0]]
-  expect(await together(client, 4, read)).toEqual(times(4, (nth) => [nth, 3 - nth]))
+  const found = await together(client, 4, async (tx, nth) => [
+    (await tx.get(`k${nth}`)).value[0],
+    (await tx.get(`k${3 - nth}`)).value[0],
+  ])
+  expect(found).toEqual(times(4, (nth) => [nth, 3 - nth]))
 })
 
 test('the keys of a transaction do not exceed a low inflightMax', async () => {
@@ -75,7 +78,7 @@ test('the keys of a transaction do not exceed a low inflightMax', async () => {
 test('an aborted transaction does not affect the others in its batch', async () => {
   const world = await recordedClient()
   const stop = new AbortController()
-  world.intercept = () => void stop.abort()
+  world.intercept = () => stop.abort()
   const calls = [stop.signal, undefined].map((signal) => world.client.transaction((tx) => tx.get('a'), { signal }))
   expect((await Promise.allSettled(calls)).map(({ reason }) => reason?.code)).toEqual(['ABORTED', undefined])
   expect(world.sizesOf('read')).toEqual([2])

@@ -1,4 +1,5 @@
 // Held locks, and the holders and waiters of locks and elections as others see them. lock-queue.ts acquires them.
+import { deferred } from '../../lib/deferred.ts'
 import { UPKEEP } from '../connection/call-host.ts'
 import { Mismatch, parseShape } from '../../api/json/shape.ts'
 import { electionLeader, LockInfoAnswer, type LockPlace } from '../../api/json/coordination.ts'
@@ -10,6 +11,7 @@ import { ownValueOfJson } from '../entries/json.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { issuerOf, setIssuer } from '../errors/issuer.ts'
 import type { Lease } from './lease.ts'
+import { discardLease } from './lease-renewal.ts'
 import { pathOf, type HeldLock, type LockIdentity } from './lock-queue.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import { ALLOWED, toleratedOptions } from '../options/option-checks.ts'
@@ -19,6 +21,9 @@ import { warn } from '../errors/warning.ts'
 
 /** The locks whose `release` has been called. Their signals do not mean that they were lost. */
 export const RELEASED = new WeakSet<Lock>()
+
+/** It is not a property, so that applications do not see it. A subclass of Client may return other kinds of lock. */
+let leaseOf: (lock: Lock) => Lease | undefined
 
 /**
  * A held lock. The client keeps it alive until `release` is called. Pass it as `fence` to the writes that it protects.
@@ -30,6 +35,10 @@ export class Lock {
   readonly token: number
   readonly #core: ClientCore
   readonly #lease: Lease
+
+  static {
+    leaseOf = (lock) => (#lease in lock ? lock.#lease : undefined)
+  }
 
   constructor(core: ClientCore, name: Key, held: HeldLock) {
     this.#core = core
@@ -65,12 +74,25 @@ export class Lock {
   }
 }
 
-/** Calls `body` and then releases the lock, whether `body` returns or throws. */
+/** Calls `body` once the lock is acquired, and then releases the lock, whether `body` returns or throws. */
 export async function runLocked<T>(
-  lock: Lock,
+  core: ClientCore,
+  acquiring: Promise<Lock>,
   body: (lock: Lock) => Promise<T> | T,
   timeoutMs: number | undefined,
 ): Promise<T> {
+  const started = deferred<void>()
+  core.finishBeforeClosing(started.promise)
+  let lock: Lock
+  try {
+    lock = await acquiring
+    // One response can grant many locks, and the function of an earlier one may have closed the client.
+    const lease = core.isClosed ? leaseOf(lock) : undefined
+    if (lease !== undefined) await discardLease(core, lease, timeoutMs)
+    core.assertOpen()
+  } finally {
+    started.resolve()
+  }
   try {
     return await body(lock)
   } finally {

@@ -18,7 +18,7 @@ import {
   waitingValue,
 } from './silent-waiters.ts'
 import { outlastsSilence, waitInQueue, type WaiterEntry } from './waiter.ts'
-import { hasCode, retryTransient, type Supervisor } from '../connection/supervisor.ts'
+import { hasCode, isOutage, retryTransient, type Supervisor } from '../connection/supervisor.ts'
 import { putCommand } from '../options/commands.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
@@ -138,9 +138,11 @@ async function isUncontended(
   const rivals = op.count({ from: `${prefix}${kind === 'read' ? 'write' : 'permit'}/`, to: `${prefix}write0` })
   const compares = [when(own.key).revision('=', own.revision)]
   const command = { op: 'txn', compares, success: [rivals.operation], failure: [] } as const
-  const { result } = await attempts.call((options) => core.upkeep.write(command, { ...options, name: 'acquire' }))
-  // The listing also reports a rejection.
-  if (result.kind !== 'txn' || !result.succeeded) return false
+  const counting = attempts.call((options) => core.upkeep.write(command, { ...options, name: 'acquire' }))
+  // The listing reports a lasting failure, with the outcome of a read.
+  const result = (await counting.catch((error: unknown) => (isOutage(error) ? Promise.reject(error) : undefined)))
+    ?.result
+  if (result?.kind !== 'txn' || !result.succeeded) return false
   return rivals.read(result.results[0]!) - (kind === 'read' ? 0 : 1) < permits
 }
 

@@ -289,7 +289,7 @@ export interface ClientOptions {
   readonly sessions?: boolean | undefined
   /**
    * Maximum number of calls in flight. Default 10,000. Each key of a `getMany` counts as one call. The limit does not
-   * apply to acquiring, renewing or releasing locks and leases.
+   * apply to the requests that acquire, renew or release a lock, a leadership, a permit or a lease.
    */
   readonly inflightMax?: number | undefined
   /**

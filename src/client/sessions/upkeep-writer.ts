@@ -63,7 +63,7 @@ function requestOf(batch: readonly PendingWrite[]): ClientRequest<void> {
   /** The writes of each attempt, until they have learned how it ended. */
   const sentIn: (readonly PendingWrite[])[] = []
   return batchRequest({
-    name: batch.length === 1 ? batch[0]!.name : `a batch of ${batch.length} writes`,
+    name: batch[0]!.name,
     kind: 'repeatable',
     isApart: true,
     body: (attempt) => {
