@@ -42,6 +42,8 @@ const LINES_APART = 20
 /** A passenger could keep a test from reaching another mutant, so the nearest files of an untried one carry none. */
 const NEAR_FILES = 8
 
+const isLong = ({ path }: TestFile): boolean => LONG.includes(path) || path.startsWith('test/system/')
+
 const areApart = (a: Mutant, b: Mutant): boolean =>
   a.file !== b.file ||
   Math.max(a.location.start.line - b.location.end.line, b.location.start.line - a.location.end.line) >= LINES_APART
@@ -158,13 +160,16 @@ export class Schedule {
   }
 
   /** The longest files are too slow to run for each mutant. */
-  #shares(mutant: Mutant, { path }: TestFile): boolean {
-    return this.#expectsPass(mutant) || LONG.includes(path) || path.startsWith('test/system/')
+  #shares(mutant: Mutant, test: TestFile): boolean {
+    return this.#expectsPass(mutant) || isLong(test)
   }
 
+  /** Not before its nearest files, or a mutant that every test reaches would always be busy in some group. */
   #expectsPass(mutant: Mutant): boolean {
-    const { passed, passedBefore } = this.#prospects.get(mutant)!
-    return passed.size + passedBefore >= PASSES_BEFORE_SHARING
+    const { passed, passedBefore, remainingMs, ranks } = this.#prospects.get(mutant)!
+    if (passed.size + passedBefore < PASSES_BEFORE_SHARING) return false
+    for (const test of remainingMs.keys()) if (!isLong(test)) return ranks.get(test)! > PASSES_BEFORE_SHARING
+    return true
   }
 
   #canTry(mutant: Mutant, test: TestFile): boolean {
