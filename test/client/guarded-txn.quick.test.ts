@@ -63,3 +63,8 @@ it('the two phases equal the transaction, unless it reads its own writes or anot
     }
   }
 })
+
+it.each([1, 2, 3])('a read with the limit %i is split only if it has seen its whole range', (limit) => {
+  const txn = { op: 'txn', compares: [], success: [{ ...get(rangeOfPrefix('a/')), limit }, put('b', '')], failure: [] }
+  expect(writePhase(txn, replicaOf(KEYS).do(readPhase(txn))) !== undefined).toBe(limit >= 2)
+})

@@ -1,6 +1,10 @@
 // A read at a past revision never returns a purged value, and still returns every other one.
 import { expect, it } from 'vitest'
+import { ALL_KEYS } from '../../src/api/ranges.ts'
+import { Listings } from '../../src/node/reads/listings.ts'
 import { erasedIfPurged, unlessPurged, withoutPurged } from '../../src/node/reads/purged.ts'
+import { VirtualClock } from '../support/virtual-clock.ts'
+import { FakeHistory } from './fake-history.ts'
 
 const recordOf = (key, revision) => ({ key, at: { revision, sub: 0 }, value: Buffer.from('secret') })
 /** The values of `a` were purged up to the first change in revision 10. */
@@ -33,4 +37,17 @@ it('the history keeps a purged change without its value or size', () => {
   expect(erasedIfPurged(purges, change)).toEqual({ ...change, isErased: true, bytes: 0, value: undefined })
   for (const other of [{ ...change, isDeletion: true }, recordOf('a', 11)])
     expect(erasedIfPurged(purges, other)).toBe(other)
+})
+
+it.each([undefined, false, true])('a listing with keysOnly %s never returns a purged value', async (keysOnly) => {
+  const history = new FakeHistory()
+  history.change(['a', 'secret'])
+  const { store } = history
+  const view = store.openView()
+  store.openView = () => ({ ...view, purges })
+  const port = { store, fail: (error) => expect.unreachable(String(error)) }
+  const listings = new Listings(new VirtualClock(), port, { confirm: (_, done) => done({ revision: 2 }) })
+  const request = { range: ALL_KEYS, limit: 10, keysOnly }
+  const page = await new Promise((resolve) => listings.list(request, { timeoutMs: 5_000 }, resolve))
+  expect(page.code ?? page.items[0].entry.value.length).toBe(keysOnly === true ? 0 : 'COMPACTED')
 })

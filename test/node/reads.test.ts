@@ -357,3 +357,16 @@ describe('the read path', () => {
     }
   })
 })
+
+it('a node that has its probes confirmed, but does not apply them, becomes stale until it does', () => {
+  const lagging = new Bench()
+  const { reads, asked } = lagging
+  for (let probes = 1; probes <= 14; probes++) {
+    lagging.probe()
+    reads.onConfirmed([{ id: asked.at(-1), index: 1 }])
+    expect([reads.isUnconfirmed, reads.isStale]).toEqual([false, probes > 12])
+  }
+  lagging.appliedIndex = 1
+  reads.onApplied()
+  expect(reads.isStale).toBe(false)
+})

@@ -47,6 +47,13 @@ describe('a leader with a divergent history', () => {
     expect(bench.sent.filter(({ to, type }) => to === 'n2' && type !== 'request-pre-vote')).toEqual([])
   })
 
+  test('is also detected by the entries that this node has committed since it started', () => {
+    const bench = new Bench()
+    bench.append(ORIGIN, logOf(1, 1, 1), 1, 3)
+    expect(heartbeat(bench, 2, 3)).toEqual({ kind: 'accepted' })
+    expect(heartbeat(bench, 3, 2)).toMatchObject({ reason: 'contradiction' })
+  })
+
   test('stops this node once it has led for longer than is possible without a quorum', () => {
     const bench = full()
     heartbeat(bench, 5, 3)

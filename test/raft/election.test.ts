@@ -225,7 +225,9 @@ describe('pre-votes, stickiness and the quorum check (§9.6, §4.2.3, §6.2)', (
       bench.tick(1)
     }
     expect(bench.raft.isTransferring).toBe(true)
-    bench.tick(12)
+    bench.tick(1)
+    expect([bench.raft.isLeader, bench.raft.isTransferring]).toEqual([true, true])
+    bench.tick(11)
     expect(bench.raft.isLeader).toBe(false)
   })
 

@@ -281,3 +281,12 @@ describe('a failed write', () => {
     await store.close()
   })
 })
+
+it('a read of a corrupt record fails also if its pointer is already cached', async () => {
+  const fixture = await written()
+  const { current } = await fixture.open()
+  await current.prefetch({ pointers: ['a'], records: [], ranges: [] })
+  fixture.store.damage(1, (key, value) => (isRecordKey(key) ? flipped(value) : value))
+  await expect(latestOf(current, 'a')).rejects.toThrow(StateCorruptionError)
+  await current.close()
+})

@@ -94,3 +94,12 @@ describe('the offset table', () => {
         expect(hashOfBytes(view, from, to)).toBe(hashOf(bytes.toString('latin1', from, to)))
   })
 })
+
+it('grows beyond its initial size, and still finds every key', () => {
+  const count = 100_000
+  const hashAt = (offset) => hashOf(String(offset))
+  const table = new OffsetTable(2 * count, { hashAt, isKeyAt: (offset, key) => String(offset) === key })
+  const offsets = Array.from({ length: count }, (_, nth) => nth * ENTRY_ALIGNMENT)
+  for (const offset of offsets) table.add(offset, hashAt(offset))
+  expect(offsets.filter((offset) => table.find(String(offset), hashAt(offset)) !== offset)).toEqual([])
+})

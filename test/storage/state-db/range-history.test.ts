@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { isInRange, rangeOfKey, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
-import { FIXTURES, Writer, textOf } from './support.ts'
+import { FIXTURES, memoryFixture, Writer, textOf } from './support.ts'
 
 const CASES = casesOf('4711')
 const homes = []
@@ -90,4 +90,21 @@ describe.each(FIXTURES)('the history of a range, %s', (_name, makeFixture) => {
     }
     await states.current.close()
   })
+})
+
+it('pages stay in order if the range has more keys than one turn resolves', async () => {
+  const prng = new Prng(CASES)
+  const { current: store } = await (await memoryFixture()).open()
+  const writer = new Writer(store)
+  const log = []
+  for (let nth = 0; nth < 400; nth++) {
+    const [key, value] = [`k${prng.below(150)}`, Buffer.from(`v${nth}`)]
+    const { revision } = await writer.entry([[key, value]])
+    log.unshift(shown({ key, at: { revision, sub: 0 }, value }, `v${nth}`))
+  }
+  const view = store.openView()
+  for (const recordsMax of [7, 90])
+    expect(await allChanges(view, { range: rangeOfPrefix('k'), recordsMax, bytesMax: 1e6 })).toEqual(log)
+  await view.close()
+  await store.close()
 })

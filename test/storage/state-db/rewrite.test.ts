@@ -2,6 +2,7 @@
 // stays available.
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { ClassicLevel } from 'classic-level'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { encodePurge, purgeRow } from '../../../src/kv/history/purges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
@@ -316,4 +317,30 @@ it.each([
   const identity = { clusterId: 'this', lostClusters: [{ clusterId: 'lost', members: [], ...restore }] }
   await eraseRetired({ path: directory, identity }, 7, receivedIndex, quiet)
   expect(readdirSync(directory).map((name) => RETIRED[name.slice('retired-'.length)])).toEqual(kept)
+})
+
+it('closes every database that it has replaced', async () => {
+  const { storage, store, writer } = await open(levelFixture)
+  await write(writer, 'key', 'value')
+  await store.drain()
+  const [opened, closed] = ['_open', '_close'].map((name) => vi.spyOn(ClassicLevel.prototype, name))
+  onTestFinished(() => vi.restoreAllMocks())
+  await storage.rewrite()
+  expect(opened).toHaveBeenCalled()
+  expect(closed).toHaveBeenCalledTimes(opened.mock.calls.length)
+})
+
+it('a rewrite does not replace a state that was installed in the meantime', async () => {
+  const [{ home, storage, writer }, source] = [await open(memoryFixture), await open(memoryFixture)]
+  await write(writer, 'key', 'old')
+  for (const text of ['newer', 'newest']) await write(source.writer, 'key', text)
+  await source.store.drain()
+  const received = await transfer(source.store, storage)
+  const sync = home.store.sync.bind(home.store)
+  vi.spyOn(home.store, 'sync').mockImplementationOnce((number) => storage.install(received).then(() => sync(number)))
+  await expect(storage.rewrite()).rejects.toThrow(/replaced/)
+  await storage.finishInstall()
+  const { current } = await (await home.crash()).open()
+  expect(textOf(await latestOf(current, 'key'))).toBe('newest')
+  await current.close()
 })

@@ -45,3 +45,18 @@ it('a tail has its own entries and the one before them, each only with its term'
   for (let index = 7; index <= 14; index++)
     for (let term = 1; term <= 6; term++) expect(hasEntry(tail, { index, term })).toBe(terms[index] === term)
 })
+
+it.each([0, 2, 3])('without a state, the tail starts after the commit index %i', async (commitIndex) => {
+  const disk = new SimulatedFileSystem()
+  await withLog(disk, async (log) => {
+    for (const index of [1, 2, 3])
+      await log.append(
+        write({
+          hardState: { ...hardState(1), commitIndex: Math.min(index, commitIndex) },
+          entries: entries(index, index, 1),
+        }),
+      )
+  })
+  const { tail } = await withLog(disk, async (log) => log.recovered, { keepFrom: 'uncommitted', memoryBytesMax: 0 })
+  expect([tail.prev.index, tail.entries.length]).toEqual([commitIndex, 3 - commitIndex])
+})
