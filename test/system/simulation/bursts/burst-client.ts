@@ -1,5 +1,6 @@
 // A client of the library that many calls share. It makes the calls that the register history cannot describe, and
 // checks their results against the model: reads of several keys, of the past and of stale state, and transactions.
+import type { Transaction } from '../../../../src/client/index.ts'
 import type { KeyEntry } from '../../../../src/api/command-results.ts'
 import type { Client } from '../../../../src/client/client.ts'
 import type { Entry } from '../../../../src/client/entries/entry.ts'
@@ -102,7 +103,7 @@ export class BurstClient {
     }
     if (kind === 'stepwise transaction') {
       const keys = [key(), key(), key()]
-      const read = async (tx) => [await tx.get(keys[0]), await tx.get(keys[1]), await tx.get(keys[2])]
+      const read = async (tx: Transaction) => [await tx.get(keys[0]!), await tx.get(keys[1]!), await tx.get(keys[2]!)]
       const entries = await client.transaction(read, { timeoutMs })
       return (state) => keys.every((each, at) => isSame(entries[at], state.get(each)))
     }

@@ -6,6 +6,11 @@ import type { Wave } from './wave.ts'
 
 export type HolderCall = 'lock' | 'permit' | 'lease'
 
+interface HolderOptions {
+  readonly name: string
+  readonly hasSessions: boolean
+}
+
 const PERMITS = 2
 /** Most names have one caller, and a few have several. */
 const NAMES = { lock: 60, permit: 4 } as const
@@ -20,7 +25,7 @@ export class Holders {
   readonly #permits = new Map<string, Set<{ readonly signal: AbortSignal }>>()
   #calls = 0
 
-  constructor(cluster: SimulatedCluster, prng: Prng, client: Client, { name, hasSessions }) {
+  constructor(cluster: SimulatedCluster, prng: Prng, client: Client, { name, hasSessions }: HolderOptions) {
     this.#cluster = cluster
     this.#prng = prng
     this.#client = client
@@ -39,7 +44,7 @@ export class Holders {
     const owner = `${this.#name}-${this.#calls++}`
     const lock = await this.#client.lock(name, { owner, waitMs: this.#prng.pick([0, 500]), timeoutMs, ...QUIET })
     const holder = model.state.places.find((place) => place.lock === `lock ${name}`)
-    const isOwn = (place): boolean => place?.owner.startsWith(`${owner}/`) === true
+    const isOwn = (place: typeof holder): boolean => place?.owner.startsWith(`${owner}/`) === true
     this.#expect(lock.signal.aborted || (isOwn(holder) && holder!.token === lock.token), `${name} is held by another`)
     await lock.release({ timeoutMs })
     this.#cluster.situations.met('burst-lock')
