@@ -17,7 +17,7 @@ test('a candidate that is closed at any step of its election does not stay the l
   const world = await recordedClient()
   for (let steps = 0; steps < 40; steps++) {
     const signals = []
-    let closed
+    let closed = Promise.resolve()
     const closeLater = async () => {
       for (let step = 0; step < steps; step++) await Promise.resolve()
       await candidacy.close()

@@ -88,8 +88,9 @@ test.each([9, 10, 11])('a compaction at %i forgets only the deletions that were 
   expect(index.groups.map(({ prefix }) => prefix)).toEqual([...(revision < 10 ? ['lost\0'] : []), 'retained\0'])
 })
 
+const pointerAt = (revision) => ({ at: { revision, sub: 0 }, weight: 1, sinceS: 100, changes: 1 })
+
 test.each([-1, 0])('a key is short-lived only if it has no earlier versions: %i s from the limit', (offset) => {
-  const pointerAt = (revision) => ({ at: { revision, sub: 0 }, weight: 1, sinceS: 100, changes: 1 })
   const context = { weight: 0, nowS: 100 + KV_LIMITS.shortLivedS + offset }
   const first = versionsAfterDeletion(undefined, pointerAt(2), 3, context)
   const second = versionsAfterDeletion(first.retained, pointerAt(4), 5, context)

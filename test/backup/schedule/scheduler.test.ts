@@ -169,6 +169,20 @@ it('retention keeps two weeks, ignores a fast wall clock, and tolerates a bucket
   expect(await reached(archive, { atMs: timed.nowMs - 12 * DAY_MS })).toBe(source.log.length - 11)
 })
 
+it('a failure is reported until the next log segment is written', async () => {
+  const archive = folderArchive()
+  const { source, timed } = await begun(archive)
+  const put = archive.backend.put.bind(archive.backend)
+  archive.backend.put = () => Promise.reject(new Error('no space left'))
+  await source.write({ a: 'second' })
+  await timed.pass(MINUTE_MS)
+  expect(timed.scheduler.reached.isFailing).toBe(true)
+  archive.backend.put = put
+  await timed.pass(2 * MINUTE_MS)
+  expect(timed.scheduler.reached.isFailing).toBe(false)
+  expect([await basesOf(archive), await reached(archive)]).toEqual([[1], 2])
+})
+
 it('a failed base backup leaves no files, and an abandoned one is removed', async () => {
   const folder = temporaryDirectory()
   const archive = folderArchive(folder)

@@ -287,6 +287,19 @@ it('skips deleted keys whose entries have been evicted, and stays within the mem
   await store.close()
 })
 
+it('drops the entry of a deleted key from the index when its history is removed', async () => {
+  const { open, meter } = await meteredFixture()
+  const { current: store } = await open()
+  await startupScanFinished(store)
+  const keys = times(40, job)
+  const indexed = () => keys.filter((key) => pagesOf(store).at(pagesOf(store).find(key)).entries.find(key))
+  await writeAndDelete(store, keys)
+  expect(indexed()).toEqual(keys)
+  await removeHistory(store, meter, keys.length)
+  expect(indexed()).toEqual([])
+  await store.close()
+})
+
 const writeAll = async (store, writes) => {
   for (let from = 0; from < writes.length; from += 200) {
     await new Writer(store).txn(writes.slice(from, from + 200))

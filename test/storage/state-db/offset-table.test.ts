@@ -95,9 +95,10 @@ describe('the offset table', () => {
   })
 })
 
+const hashAt = (offset) => hashOf(String(offset))
+
 it('grows beyond its initial size, and still finds every key', () => {
   const count = 100_000
-  const hashAt = (offset) => hashOf(String(offset))
   const table = new OffsetTable(2 * count, { hashAt, isKeyAt: (offset, key) => String(offset) === key })
   const offsets = Array.from({ length: count }, (_, nth) => nth * ENTRY_ALIGNMENT)
   for (const offset of offsets) table.add(offset, hashAt(offset))
