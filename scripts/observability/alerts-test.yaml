@@ -23,6 +23,24 @@ tests:
               action: Start the nodes that "quorate status" shows as down.
       - { <<: *down, eval_time: 10h }
 
+  - name: two followers cannot connect to each other, and later a member is down
+    interval: 1m
+    input_series:
+      - { series: 'quorate_peer_connected{job="a",instance="n2",member="n3"}', values: '0x40' }
+      - { series: 'quorate_peer_connected{job="a",instance="n2",member="n1"}', values: '1x40' }
+      - { series: 'quorate_member_alive{job="a",instance="n1",member="n1"}', values: '1x40' }
+      - { series: 'quorate_member_alive{job="a",instance="n1",member="n3"}', values: '1x20 0x20' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: QuoratePeersDisconnected }
+      - eval_time: 11m
+        alertname: QuoratePeersDisconnected
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a, instance: n2, member: n3 }
+            exp_annotations:
+              summary: n2 cannot connect to n3, so they may elect no leader if the current one fails.
+              action: Check the network between their peer ports.
+      - { eval_time: 35m, alertname: QuoratePeersDisconnected }
+
   - name: a node stays stalled while the cause changes
     interval: 1m
     input_series:

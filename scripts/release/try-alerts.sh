@@ -102,6 +102,7 @@ scrape_configs:
   - { job_name: troubled, static_configs: [{ targets: ['127.0.0.1:18730', '127.0.0.1:18740', '127.0.0.1:18750'] }] }
   - { job_name: old, static_configs: [{ targets: ['127.0.0.1:18760'] }] }
   - { job_name: full, static_configs: [{ targets: ['127.0.0.1:18780'] }] }
+  - { job_name: split, static_configs: [{ targets: ['127.0.0.1:18700', '127.0.0.1:18710', '127.0.0.1:18720'] }] }
   - job_name: certificate
     scheme: https
     tls_config: { insecure_skip_verify: true }
@@ -135,7 +136,15 @@ serve certificate 18770 certificate=127.0.0.1:18771 --tls-cert cert.pem --tls-ke
 mkdir full && mount -t tmpfs -o size=700m tmpfs full
 serve full/n1 18780 n1=127.0.0.1:18781 --space-reserve 400MiB
 
-for port in 18730 18740 18780; do ready "http://127.0.0.1:$port"; done
+# Two followers that share no peer secret. Only their leader has both.
+for name in a b; do openssl rand -hex 32 >$name.secret; done
+split=n1=127.0.0.1:18701,n2=127.0.0.1:18711,n3=127.0.0.1:18721
+serve split/n1 18700 $split --peer-secret-file a.secret --other-peer-secret-file b.secret
+serve split/n2 18710 $split --peer-secret-file a.secret
+serve split/n3 18720 $split --peer-secret-file b.secret
+
+for port in 18700 18730 18740 18780; do ready "http://127.0.0.1:$port"; done
+node "$root/dist/cli/quorate.cjs" transfer-leader n1 --endpoints 127.0.0.1:18700 --timeout 30s
 watch
 load 18730 18740 18750
 load 18780

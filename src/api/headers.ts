@@ -54,3 +54,6 @@ export const SNAPSHOT_HEADER = 'Quorate-Snapshot'
  * the header in its response.
  */
 export const FIRST_READS_HEADER = 'Quorate-First-Reads'
+
+/** The name of the client, which `/v1/clients` shows. It is UTF-8, and may be percent-encoded. */
+export const CLIENT_HEADER = 'Quorate-Client'

@@ -2,6 +2,7 @@
 import { hostname } from 'node:os'
 import { Prng } from '../lib/prng.ts'
 import { AbortListeners } from './connection/abort-listeners.ts'
+import { withName } from './connection/client-name.ts'
 import { ClientCore } from './core.ts'
 import { Discovery } from './connection/discovery.ts'
 import { parseEndpoints } from './connection/endpoint-address.ts'
@@ -51,7 +52,7 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
   const expected = EXPECTED_STORES.get(given)
   const pauses = prng.fork('pauses')
   const context = {
-    transport: withToken(ports.transport ?? new LazyTransport(options.tls, expected), options),
+    transport: withToken(withName(ports.transport ?? new LazyTransport(options.tls, expected), options), options),
     clock,
     timing: new Timing(clock, pauses, options.timeoutMs),
     prng: pauses,

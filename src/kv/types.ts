@@ -344,6 +344,13 @@ export interface HeldLockState {
   readonly waiting: number
 }
 
+/** A queue entry as it is stored. It must not be kept, because it changes in place. */
+export interface LiveQueueEntry extends Omit<QueueEntryState, 'lease'> {
+  readonly kind: LockKind
+  readonly name: KeyString
+  readonly lease: { readonly id: LeaseId; readonly account: string }
+}
+
 /** Accounts and roles by name, and tokens by id. */
 export interface AuthState {
   readonly mode: AuthMode
@@ -380,6 +387,11 @@ export interface CoordinationState {
   hasGrantedLease(key: KeyString): boolean
   /** Whether the lease belongs to the holder of a lock or an election, and that holder has claimed its turn. */
   holdsLock(id: LeaseId): boolean
+  /** The holder and the waiters of one lock or election, without those that were passed over. Nothing is copied. */
+  liveQueue(kind: LockKind, name: KeyString): readonly LiveQueueEntry[]
+  /** The same for all that are held, in any order. */
+  liveQueues(): Iterable<readonly LiveQueueEntry[]>
+  liveEntryOf(lease: LeaseId): LiveQueueEntry | undefined
   /** Whether the fence's token holds its lock or election. */
   isHeld(fence: Fence, clusterVersion: number): boolean
   session(

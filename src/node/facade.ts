@@ -284,8 +284,16 @@ export interface LockSummary {
   readonly kind: LockKind
   readonly name: KeyString
   readonly holder: LockQueueEntry
+  /** The account of the holder, or '' if it has none or the client may not see it. */
+  readonly account: string
+  /** A lower bound, like each `waitedMs`. */
+  readonly heldMs: number
   /** The number of waiters. */
   readonly waiting: number
+  /** The first few of them. */
+  readonly waiters: readonly (Omit<LockQueueEntry, 'value'> & { readonly account: string; readonly waitedMs: number })[]
+  /** A lock for which the holder's process has waited for a long time. */
+  readonly possiblyWaitsFor: { readonly name: KeyString; readonly waitedMs: number } | undefined
   /** This node's estimate of the time until the holder's lease expires. Never negative. */
   readonly remainingMs: number
 }
@@ -391,6 +399,14 @@ export interface Caller {
   readonly proxyConnection?: Caller
 }
 
+/** The client of a request. All fields follow this node's state, which may be stale. */
+export interface RequestClient extends ClientIdentity {
+  /** Like `account`, but it is also set if the token has expired. */
+  readonly claimedAccount: string
+  /** Whether it may see what concerns other accounts. */
+  readonly seesAll: boolean
+}
+
 export interface MissingPermission {
   /** Empty for clients without a valid token. */
   readonly account: string
@@ -479,8 +495,7 @@ export interface NodeFacade extends NodeOperations {
   admit(right?: ClusterRight): Promise<void>
   /** Rejects unless the caller may write all keys of these ranges. Writes nothing. */
   admitWrites(ranges: readonly KeyRange[]): Promise<void>
-  /** Identifies the caller by this node's state, which may be stale. */
-  client(): ClientIdentity
+  client(): RequestClient
   /** Visits every lease and watch. */
   diagnostics(): Diagnostics
   /** Describes the caller's own account. */
@@ -504,6 +519,8 @@ export interface NodeOperations {
   leaseHasKeys(lease: LeaseId): boolean
   /** Whether the transactions that read this key first take turns at this node. */
   isContended(key: KeyString): boolean
+  /** The name of the lock whose queue a waiter would leave with this command, if any. */
+  abandonedLockOf(command: ClientCommand): KeyString | undefined
   /** Digest of the live state at `appliedIndex`. */
   digest(): {
     readonly digest: string

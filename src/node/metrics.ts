@@ -60,6 +60,9 @@ export interface NodeStats {
   readonly tickDelay: Histogram
   /** Heartbeat round-trip times by member name. */
   readonly roundTrips: ReadonlyMap<string, Histogram>
+  /** Whether this node has a connection, by the name of each other member. */
+  readonly connectedPeers: ReadonlyMap<string, boolean>
+  readonly electionTimeoutMs: number
 }
 
 export interface NodeStatsSources {
@@ -80,6 +83,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
   const { dbBytes, cacheBytes, cacheWantedBytes } = ports.states.current.stats()
   const { leaseCount, sessionCount } = applier.coordination
   const { roundTrips, leaderChanges, logSync, tickDelay, recent } = measures
+  const peers = roster.members.filter(({ id }) => id !== options.self.id)
   const nowMs = ports.clock.now()
   return {
     version: options.version,
@@ -123,5 +127,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
     logSync,
     tickDelay,
     roundTrips: new Map([...roundTrips].map(([id, histogram]) => [roster.nameOf(id), histogram])),
+    connectedPeers: new Map(peers.map(({ id, name }) => [name, ports.transport.hello(id) !== undefined])),
+    electionTimeoutMs: options.electionTimeoutMs,
   }
 }

@@ -35,7 +35,7 @@ import type { MemberInfo, Timer } from './ports.ts'
 import { recover, type Recovery } from './driver/recovery.ts'
 import { statesDiffer, tablesFull } from './errors.ts'
 import { NodeServices } from './services.ts'
-import { remainingOf } from './time/coordination-view.ts'
+import { abandonedLockOf, remainingOf } from './time/coordination-view.ts'
 import { recoverTimeMs } from './time/time-checkpoints.ts'
 import type { WriteAuthor } from './writes/pending-write.ts'
 import { lowMembers, SpaceGuard, spaceRejection } from './writes/space-guard.ts'
@@ -228,6 +228,15 @@ export class QuorateNode implements facade.NodeOperations {
 
   isContended(key: KeyString): boolean {
     return this.#services.contendedKeys.has(key)
+  }
+
+  abandonedLockOf(command: ClientCommand): KeyString | undefined {
+    return abandonedLockOf(this.#driver.applier.coordination, command)
+  }
+
+  /** The connection of each watch. */
+  watchConnections(): (object | undefined)[] {
+    return this.#services.watches.requesters().map(({ connection }) => connection)
   }
 
   /** The leases that expire within `ms` unless they are renewed, up to the limit of one `expire` command. */

@@ -29,7 +29,6 @@ import {
 } from '../api/required-permissions.ts'
 import { rangeOfKey } from '../api/ranges.ts'
 import type { Diagnostics } from '../api/json/diagnostics.ts'
-import type { ClientIdentity } from '../api/usage.ts'
 import type { PurgeStatus } from '../api/json/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/json/status.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -101,7 +100,7 @@ export class RequestContext implements facade.NodeWithValues {
     return this.#node.readiness()
   }
 
-  client(): ClientIdentity {
+  client(): facade.RequestClient {
     return this.#client
   }
 
@@ -122,6 +121,11 @@ export class RequestContext implements facade.NodeWithValues {
   /** No permission is checked, because it is only reported to a client that has just read the key. */
   isContended(key: KeyString): boolean {
     return this.#node.isContended(key)
+  }
+
+  /** No permission is checked, because it is only reported to administrators. */
+  abandonedLockOf(command: ClientCommand): KeyString | undefined {
+    return this.#node.abandonedLockOf(command)
   }
 
   // ------------------------------------------------------------------------------------------------------------ writes

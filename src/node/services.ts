@@ -20,6 +20,7 @@ import { expiringTokens } from './auth/expiring-tokens.ts'
 import type { AppliedEntry } from './driver/applier.ts'
 import { Expiry, nextDeadlineMs } from './time/expiry.ts'
 import { HistoryLimits } from './time/history-limits.ts'
+import { LockTimes } from './time/lock-times.ts'
 import { TimeCheckpoints } from './time/time-checkpoints.ts'
 import { ContendedKeys } from './reads/contended-keys.ts'
 import { Listings } from './reads/listings.ts'
@@ -61,6 +62,7 @@ export class NodeServices implements DriverListener {
   readonly #expiry: Expiry
   readonly #checkpoints: TimeCheckpoints
   readonly #history: HistoryLimits
+  readonly #lockTimes: LockTimes
   /**
    * The compact revision for which history removal was last started. The state store resumes an unfinished removal when
    * it is opened.
@@ -113,6 +115,8 @@ export class NodeServices implements DriverListener {
       this.#firstAdministrator = new FirstAdministrator(adminTokenHash, options, ports, view)
     const { meta } = states.current
     this.audit = ports.audit && new AuditLog(ports.audit, clock, meta.index)
+    this.audit?.onRoles(view.auth.roles)
+    this.#lockTimes = new LockTimes(meta)
     view.clusterClock.atLeast(meta.clusterTimeMs)
     view.clusterClock.atLeast(savedTimeMs)
     this.#history = new HistoryLimits(options.historyRetention, states.current, ports.wallMs)
@@ -161,7 +165,7 @@ export class NodeServices implements DriverListener {
       this.#view.betweenEntries((isComplete) => {
         if (!isComplete) return done(shuttingDown())
         const { revision, coordination } = this.#view
-        done({ revision, stalenessMs, found: callback(coordinationView(coordination, this.timeMs)) })
+        done({ revision, stalenessMs, found: callback(coordinationView(coordination, this.timeMs, this.#lockTimes)) })
       })
     })
   }
@@ -187,13 +191,17 @@ export class NodeServices implements DriverListener {
     const times = this.#metrics.applied(applied.id.index)
     this.writes.onApplied(applied.id, batch, applied.results, times)
     this.#slowEntries?.onApplied(applied.id.index, batch, times)
+    this.#lockTimes.onApplied(meta, lockChanges, this.#view.coordination)
     if (lockChanges.length > 0) this.locks.onApplied(lockChanges)
     this.watches.onApplied(applied)
     this.contendedKeys.onApplied(applied)
     this.audit?.onApplied(applied)
-    const { changes: authChanges } = this.#view.auth
-    if (authChanges === this.#authChanges) return
-    this.#authChanges = authChanges
+    if (this.#view.auth.changes !== this.#authChanges) this.#noteAuthChange()
+  }
+
+  #noteAuthChange(): void {
+    this.#authChanges = this.#view.auth.changes
+    this.audit?.onRoles(this.#view.auth.roles)
     this.onAuthChange()
   }
 
@@ -225,9 +233,9 @@ export class NodeServices implements DriverListener {
     this.audit?.onInstalled(index)
     this.watches.onInstalled()
     this.locks.onInstalled()
+    this.#lockTimes.onLoaded(this.#view.store.meta)
     this.onProgress()
-    this.#authChanges = this.#view.auth.changes
-    this.onAuthChange()
+    this.#noteAuthChange()
   }
 
   onLeaderHeard(lastIndex: LogIndex | undefined): void {

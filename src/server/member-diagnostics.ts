@@ -5,20 +5,29 @@ import { memberDiagnostics, type MemberDiagnostics } from '../api/json/diagnosti
 import { Mismatch, parseShape } from '../api/json/shape.ts'
 import { isBucket } from '../backup/schedule/open-archive.ts'
 import type { NodePorts, QuorateNode } from '../node/quorate-node.ts'
+import type { CallerPage } from './callers/caller-table.ts'
 import type { NodeConfig } from './config/index.ts'
 import { showQuantity } from './config/units.ts'
 import type { Certificates } from './tls/certificates.ts'
 
-const CALL = 'diagnostics'
+export const CALL = 'diagnostics'
 const TIMEOUT_MS = 1_000
 const NONE = 'none'
 const KEY = 'backup-key-file'
 
-/** Responds to the request of {@link collectDiagnostics}, and passes any other to `next`. */
+export interface OwnReports {
+  describe(): MemberDiagnostics
+  callers(after: number): CallerPage
+}
+
+/** Responds to the requests of `collectDiagnostics` and `collectCallers`, and passes any other to `next`. */
 export const serveDiagnostics =
-  (describe: () => MemberDiagnostics, next: NodePorts['onMachineRequest']): NodePorts['onMachineRequest'] =>
-  async (request) =>
-    (request as { readonly call?: unknown } | null)?.call === CALL ? describe() : next?.(request)
+  (own: OwnReports, next: NodePorts['onMachineRequest']): NodePorts['onMachineRequest'] =>
+  async (request) => {
+    const { call, callersAfter } = (request ?? {}) as { readonly call?: unknown; readonly callersAfter?: number }
+    if (call !== CALL) return next?.(request)
+    return callersAfter === undefined ? own.describe() : own.callers(callersAfter)
+  }
 
 export async function collectDiagnostics(node: QuorateNode): Promise<MemberDiagnostics[]> {
   const responses = await Promise.allSettled(

@@ -8,6 +8,8 @@ import { requireDependency } from '../package-root.ts'
 import { VERSION } from '../version.ts'
 import { BUDGET_LIMITS } from './budget/limits.ts'
 import { MemoryBudget } from './budget/memory-budget.ts'
+import type { CallerTable } from './callers/caller-table.ts'
+import { collectCallers } from './cluster-callers.ts'
 import type { NodeConfig } from './config/index.ts'
 import { ETCD_VERSION } from './etcd/version.ts'
 import type { HttpServices, MetricsSource } from './http/context.ts'
@@ -27,6 +29,7 @@ interface ServiceDependencies {
   readonly scheduler: BackupScheduler | undefined
   readonly certificates: Certificates | undefined
   readonly reports: RequestObserver
+  readonly callers: CallerTable
   readonly memory: ProcessMemory
   readonly stores: StoreService
 }
@@ -36,13 +39,14 @@ export function requestServices(
   node: QuorateNode,
   dependencies: ServiceDependencies,
 ): RequestServices {
-  const { scheduler, reports, memory, stores } = dependencies
+  const { scheduler, reports, callers, memory, stores } = dependencies
   const budget = new MemoryBudget(undefined, BUDGET_LIMITS, memory.isShort)
   return {
     budget,
-    meter: new RequestMeter(reports),
+    meter: new RequestMeter(reports, callers),
     backupStatus: () => scheduler?.status,
     memberDiagnostics: () => collectDiagnostics(node),
+    clusterCallers: (isDetailed) => collectCallers(node, isDetailed),
     metrics: metricsOf(config, node, budget, dependencies),
     stores,
     versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },

@@ -1,7 +1,7 @@
 // The composition root: starts a node from its configuration. This is the only module that knows every adapter.
 import { systemClock } from '../system-clock.ts'
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
-import type { MemberDiagnostics, MemberFault } from '../api/json/diagnostics.ts'
+import type { MemberFault } from '../api/json/diagnostics.ts'
 import type { BackupStatus } from '../api/json/status.ts'
 import type { StoreList } from '../api/json/stores.ts'
 import { randomBytes } from 'node:crypto'
@@ -28,7 +28,9 @@ import { LIMITS } from '../node/limits.ts'
 import type { Clock, MemberStore, MemberInfo, PeerHello } from '../node/ports.ts'
 import { type NodeOptions, type NodePorts, QuorateNode } from '../node/quorate-node.ts'
 import type { Boot } from '../raft/index.ts'
+import { CallerTable } from './callers/caller-table.ts'
 import { RequestReporter } from './observability/slow-requests.ts'
+import { WarningLog } from './observability/warning-log.ts'
 import { lowFileLimitWarning, fileShares } from './open-files.ts'
 import { bootstrapConfiguration, openDirectory } from './open-directory.ts'
 import {
@@ -59,7 +61,7 @@ import { hasEntry, openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from '../transport/no-peers.ts'
 import { TcpTransport } from '../transport/tcp-transport.ts'
-import { describeSettings, serveDiagnostics } from './member-diagnostics.ts'
+import { describeSettings, serveDiagnostics, type OwnReports } from './member-diagnostics.ts'
 import { unguardedMemory, type ProcessMemory } from './memory-limit.ts'
 import { responseBytesMax, tableMemory } from './table-memory.ts'
 import { VERSION } from '../version.ts'
@@ -121,11 +123,12 @@ export async function startNode(given: PartialNodeConfig, logger: PinoLogger): P
 
 export async function startWith(
   config: NodeConfig,
-  logger: PinoLogger,
+  given: PinoLogger,
   ports: OpenPorts,
   role: StoreRole = {},
   memory: ProcessMemory = unguardedMemory(config.memoryLimitBytes),
 ): Promise<StartedNode> {
+  const { logger } = WarningLog.of(given)
   const reopening = takeReopening(config.dataDir)
   const closers: Closers = []
   const undo = async (): Promise<void> => {
@@ -191,11 +194,18 @@ async function start(
     ...nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }, initialVersion),
     ...memoryOptions(memory),
   }
-  const describe = (): MemberDiagnostics => ({
-    name: config.name,
-    settings: describeSettings(config, certificates, scheduler?.keyId),
-    faults: [...node.faults(), ...(machineFaults?.() ?? [])],
-  })
+  const [callers, warnings] = [new CallerTable(), WarningLog.of(logger)]
+  const own: OwnReports = {
+    describe: () => ({
+      name: config.name,
+      settings: describeSettings(config, certificates, scheduler?.keyId),
+      faults: [...node.faults(), ...(machineFaults?.() ?? [])],
+      failures: callers.failures(),
+      warnings: warnings.list(),
+    }),
+    callers: (after) =>
+      callers.page(config.name, after, () => ({ sockets: app?.sockets() ?? [], watches: node.watchConnections() })),
+  }
   const node = await QuorateNode.open(options, {
     clock,
     wallMs: Date.now,
@@ -203,7 +213,7 @@ async function start(
     transport,
     logger,
     entryObserver: reports,
-    onMachineRequest: serveDiagnostics(describe, onMachineRequest),
+    onMachineRequest: serveDiagnostics(own, onMachineRequest),
     findPreviousCopies: () => findPreviousCopies(config, store?.name, logger),
     ...files,
   })
@@ -214,7 +224,7 @@ async function start(
   const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
   const { port } = config.listen
   const stores = new StoreAdmin(new MainStore(node, systemClock), { port, store, startupCheck, metricsOf })
-  const services = requestServices(config, node, { scheduler, certificates, reports, stores, memory })
+  const services = requestServices(config, node, { scheduler, certificates, reports, callers, stores, memory })
   const app = http?.appOf(config, node, logger, {
     services,
     certificates,
@@ -230,6 +240,7 @@ async function start(
     scheduler?.start()
   }
   if (store === undefined) await listen()
+  warnings.endStartup()
   return {
     node,
     stores,

@@ -12,6 +12,7 @@ import { pollHealth } from './api-client/health.ts'
 import { pollMetrics } from './api-client/metrics.ts'
 import { isLoginNeeded } from './api-client/request.ts'
 import { pollStores } from './api-client/stores.ts'
+import { Clients } from './views/clients.ts'
 import { Cluster } from './views/cluster.ts'
 import { Metrics } from './views/metrics.ts'
 import { Jump, JumpButton } from './views/jump.ts'
@@ -30,8 +31,9 @@ const TITLES: Readonly<Record<ViewName, string>> = {
   cluster: 'Cluster',
   locks: 'Locks',
   figures: 'Metrics',
+  clients: 'Clients',
 }
-const CONTENT = { keys: Keys, live: Live, cluster: Cluster, locks: Locks, figures: Metrics }
+const CONTENT = { keys: Keys, live: Live, cluster: Cluster, locks: Locks, figures: Metrics, clients: Clients }
 
 function App() {
   const { view } = useObservable(route)

@@ -1,5 +1,6 @@
 // The response body of /v1/diagnostics.
-import { count, extensible, list, object, oneOf, optional, record, text, type Infer } from './shape.ts'
+import { failureSeries, type FailureSeries } from './callers.ts'
+import { count, extensible, flag, list, object, oneOf, optional, record, text, type Infer } from './shape.ts'
 
 export interface ResourceUsage extends Infer<typeof usage> {}
 const usage = object({
@@ -24,6 +25,19 @@ const memberFault = object({
   reason: text,
 })
 
+/** A warning or an error in the log of a member. Lines that differ only in their numbers count as one. */
+export interface MemberWarning extends Infer<typeof memberWarning> {}
+const memberWarning = object({
+  /** The beginning of the latest line. It needs the admin permission. */
+  text: optional(text),
+  /** Set if the status or the metrics of the member also show the condition while it lasts. */
+  topic: optional(extensible(oneOf('certificate', 'disk-space', 'divergence', 'fault', 'backup-conflict', 'slowness'))),
+  /** Whether it was logged while the member started. */
+  startup: flag,
+  count,
+  ageMs: count,
+})
+
 export interface MemberDiagnostics extends Infer<typeof memberDiagnostics> {}
 export const memberDiagnostics = object({
   name: text,
@@ -33,6 +47,17 @@ export const memberDiagnostics = object({
    */
   settings: record(text),
   faults: list<MemberFault>(memberFault),
+  /** For each cause, the callers with the most failed requests. */
+  failures: optional(list<FailureSeries>(failureSeries)),
+  /** Those from its start, and the latest ones of the last 24 hours. */
+  warnings: optional(list<MemberWarning>(memberWarning)),
+})
+
+/** Removes the fields that need the admin permission: token IDs, client names, and the texts of errors and logs. */
+export const withoutDetails = ({ failures, warnings, ...member }: MemberDiagnostics): MemberDiagnostics => ({
+  ...member,
+  ...(failures && { failures: failures.map(({ tokenId: _id, name: _name, detail: _detail, ...rest }) => rest) }),
+  ...(warnings && { warnings: warnings.map(({ text: _text, ...rest }) => rest) }),
 })
 
 export interface Diagnostics extends Infer<typeof DiagnosticsAnswer> {}

@@ -24,8 +24,10 @@ import {
 } from './shape.ts'
 
 export { AuthAnswer, AuthSelfAnswer, TokenAnswer } from './accounts.ts'
+export { ClientsAnswer } from './callers.ts'
 export { LeaseInfoAnswer, LeasesAnswer, LockInfoAnswer } from './coordination.ts'
 export { DiffAnswer, HistoryAnswer, RevertAnswer } from './history.ts'
+export { LocksAnswer } from './held-locks.ts'
 export { MembersAnswer } from './members.ts'
 export { DiagnosticsAnswer } from './diagnostics.ts'
 export { PurgeAnswer, PurgeStatusAnswer } from './purge.ts'
@@ -118,22 +120,6 @@ export const KeepAliveAnswer = object({
 export const LeaseAnswer = object({ id: leaseId, ...KeepAliveAnswer.properties })
 export const RevokeAnswer = object({ deleted, revision })
 export const LockAnswer = object({ token: waiter.properties.token, lease: leaseId })
-
-const heldLock = object({
-  kind: oneOf('lock', 'election'),
-  ...nameFields,
-  holder: waiter,
-  /** The number of clients in its queue. */
-  waiting: count,
-  /** The remaining time of the holder's lease, as estimated by this node. */
-  remainingMs: count,
-})
-
-export const LocksAnswer = object({
-  /** Ordered by token. */
-  locks: list(heldLock),
-  ...pageFields,
-})
 
 export const UnlockAnswer = object({
   /** Whether the token held the lock; false if it only waited. */

@@ -1,6 +1,6 @@
 // Finds the TLS settings with which a new member is at least as strict as every existing one.
 import { ClientError, type ClusterStatus } from '../../client/index.ts'
-import { readDiagnostics } from '../doctor/read-diagnostics.ts'
+import { readDiagnostics } from '../shared/read-route.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 

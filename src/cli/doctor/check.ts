@@ -1,5 +1,6 @@
 // The input and output types of the `doctor` checks. Each file in checks/ detects one kind of problem, and findings.ts
 // lists them. Checks are pure functions; doctor.ts queries the nodes.
+import type { CallerIdentity } from '../../api/json/callers.ts'
 import type { Diagnostics, MemberDiagnostics } from '../../api/json/diagnostics.ts'
 import type { ClusterStatus, NodeStatus, StoreStatus } from '../../client/index.ts'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../lib/duration.ts'
@@ -79,6 +80,19 @@ export const nameOf = ({ status, endpoint }: NodeReport): string => status?.name
 /** Returns the most complete list of one node. Lists cannot be merged, because each numbers the backup keys itself. */
 export const memberDiagnosticsOf = (nodes: readonly NodeReport[]): readonly MemberDiagnostics[] =>
   nodes.map(({ diagnostics }) => diagnostics?.members ?? []).sort((a, b) => b.length - a.length)[0] ?? []
+
+/** Returns one report of each member that any node could reach. */
+export function everyMemberOf(nodes: readonly NodeReport[]): readonly MemberDiagnostics[] {
+  const reports = nodes.flatMap(({ diagnostics }) => diagnostics?.members ?? [])
+  return [...new Map(reports.map((member) => [member.name, member])).values()]
+}
+
+/** The name is quoted, because the client has chosen it. */
+export function callerText({ account, tokenId, address = 'embedded', name }: CallerIdentity): string {
+  const who = account ?? (tokenId === undefined ? 'a caller' : 'a caller with an unknown token')
+  const details = [...(name === undefined ? [] : [JSON.stringify(name)]), ...(tokenId ? [`token ${tokenId}`] : [])]
+  return `${who} at ${address}${details.length === 0 ? '' : ` (${details.join(', ')})`}`
+}
 
 /** Compares two URLs, treating `localhost` as `127.0.0.1`. */
 export const isSameEndpoint = (one: string | null, other: string): boolean =>

@@ -2,16 +2,10 @@
 import { MAIN_STORE } from '../../api/stores.ts'
 import type { ClusterStatus } from '../../client/index.ts'
 import { withConnection, type ConnectionFlags } from '../shared/suggested-command.ts'
-import {
-  problem,
-  type CatalogReport,
-  type DoctorCheck,
-  type Finding,
-  type NodeReport,
-  type OwnCertificate,
-} from './check.ts'
+import { type CatalogReport, type DoctorCheck, type Finding, type NodeReport, type OwnCertificate } from './check.ts'
 import { access } from './checks/access.ts'
 import { backups } from './checks/backups.ts'
+import { callers } from './checks/callers.ts'
 import { certificates } from './checks/certificates.ts'
 import { clocks } from './checks/clocks.ts'
 import { voterChange } from './checks/voter-change.ts'
@@ -25,7 +19,7 @@ import { limits } from './checks/limits.ts'
 import { load } from './checks/load.ts'
 import { members } from './checks/members.ts'
 import { readiness } from './checks/readiness.ts'
-import { reachability } from './checks/reachability.ts'
+import { reachability, withoutAnyNode } from './checks/reachability.ts'
 import { divergence } from './checks/divergence.ts'
 import { retention } from './checks/retention.ts'
 import { settings } from './checks/settings.ts'
@@ -33,6 +27,7 @@ import { slowness } from './checks/slowness.ts'
 import { stores } from './checks/stores.ts'
 import { tokens } from './checks/tokens.ts'
 import { versions } from './checks/versions.ts'
+import { warnings } from './checks/warnings.ts'
 
 /** Findings are printed in this order. */
 const CHECKS: readonly DoctorCheck[] = [
@@ -59,6 +54,8 @@ const CHECKS: readonly DoctorCheck[] = [
   incidents,
   backups,
   stores,
+  callers,
+  warnings,
 ]
 
 export function diagnose(
@@ -70,21 +67,26 @@ export function diagnose(
 ): readonly Finding[] {
   const answering = nodes.filter(({ status }) => status !== undefined)
   if (nodes.every(({ status, refusal }) => status === undefined && refusal === undefined))
-    return [
-      problem(
-        'no node responds',
-        nodes.map(({ endpoint, failure }) => `${endpoint}: ${failure ?? 'no response'}`).join('; '),
-        'start the nodes, or select other nodes with --endpoints; if they are running, they may be overloaded, so check their logs and CPU',
-      ),
-    ]
+    return withoutAnyNode({ nodes, nowMs, ownCertificates })
   const store = connection.store === MAIN_STORE ? undefined : connection.store
   const view = { nodes, answering, cluster: viewOfLeader(answering), nowMs, catalog, ownCertificates, store }
   return CHECKS.flatMap((check) => check(view)).map(({ level, what, why, remedy }) => ({
     level,
     what,
     why: withConnection(connection, why),
-    remedy: withConnection(connection, remedy),
+    remedy: withConnection(connection, withCaution(remedy, view.cluster)),
   }))
+}
+
+/** Advice that takes a voter out of service, at least briefly. */
+const STOPS_VOTER =
+  /(?<!not )\brestart |\bstart (?:the nodes|\S+) with |\bupgrade (?:it|the)\b|member (?:demote|distrust)/
+
+/** With fewer than three voters, there is never a better time. */
+function withCaution(remedy: string, cluster: ClusterStatus | undefined): string {
+  const isAtRisk = cluster?.tolerance === 0 && cluster.members.filter(({ kind }) => kind === 'voter').length >= 3
+  if (!isAtRisk || !STOPS_VOTER.test(remedy)) return remedy
+  return `first bring back the failed voters, because the loss of one more would stop the cluster; then: ${remedy}`
 }
 
 /** Whether any node responded, even with a rejection. A proxy's response does not count. */

@@ -3,6 +3,7 @@
 import { writeFile } from 'node:fs/promises'
 import { arch, cpus, platform, release, totalmem } from 'node:os'
 import { gzipSync } from 'node:zlib'
+import { withoutDetails } from '../../api/json/diagnostics.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { VERSION } from '../../version.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
@@ -10,6 +11,7 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import { isStdout } from '../shared/files.ts'
 import { CommandFailure, EXIT, warn, writeJson, writeOrFail } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
+import type { NodeReport } from './check.ts'
 import { access } from './checks/access.ts'
 import { gatherCatalog, gatherTwice } from './doctor.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
@@ -32,7 +34,8 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
       },
       { kind: 'size', processors: cpus().length, memoryBytes: totalmem() },
     ]
-    const rounds = await gatherTwice(context, options, SAMPLE_INTERVAL_MS)
+    const [first, second] = await gatherTwice(context, options, SAMPLE_INTERVAL_MS)
+    const rounds = [first, second.map(withoutTexts)] as const
     for (const [at, reports] of rounds.entries())
       for (const { samples: _, ...node } of reports) lines.push({ kind: 'node', round: at + 1, ...node })
     const [, reports] = rounds
@@ -56,6 +59,13 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
     if (answering > 0) return EXIT.ok
     return isAnyReachable(reports) ? EXIT.notApplied : EXIT.unavailable
   })
+
+/** The texts of failures and warnings can name keys. */
+function withoutTexts(node: NodeReport): NodeReport {
+  const { diagnostics } = node
+  if (diagnostics?.members === undefined) return node
+  return { ...node, diagnostics: { ...diagnostics, members: diagnostics.members.map(withoutDetails) } }
+}
 
 const describe = (file: string, answering: number, nodes: number, missing: readonly string[]): string =>
   [

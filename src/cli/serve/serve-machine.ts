@@ -6,6 +6,7 @@ import { realPath } from '../../server/config/absolute-paths.ts'
 import type { NodeConfig } from '../../server/config/index.ts'
 import type { SharedLimit } from '../../server/memory-limit.ts'
 import { createLogger, type NodeLog } from '../../server/observability/logger.ts'
+import { WarningLog } from '../../server/observability/warning-log.ts'
 import type { NodeNotice, StartedNode } from '../../server/start-node.ts'
 import { respondTo, type CallRequest } from '../../stores/calls.ts'
 import type { Child } from '../../stores/child.ts'
@@ -48,7 +49,7 @@ function sharingOf(limit: SharedLimit): (child: Child) => void {
 export function serveMachine(given: NodeConfig, warnings: readonly string[]): void {
   const config = { ...given, dataDir: realPath(given.dataDir) }
   const nodeLog = logOf(config)
-  const { log } = nodeLog
+  const { logger: log } = WarningLog.of(nodeLog.log)
   for (const warning of warnings) log.warn(warning)
   const memory = guardProcess(config.memoryLimitBytes, log)
   let supervisor: StoreSupervisor | undefined

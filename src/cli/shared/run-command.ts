@@ -4,7 +4,14 @@ import { ANNOTATION_LIMITS } from '../../api/change-metadata.ts'
 import { MAIN_STORE } from '../../api/stores.ts'
 import { locationsOf } from '../../client/cluster/client-stores.ts'
 import { expectedStore } from '../../client/cluster/store-endpoints.ts'
-import { Client, ClientError, type ClientOptions, type RangeOptions, type StoreLocation } from '../../client/index.ts'
+import {
+  Client,
+  ClientError,
+  type ClientOptions,
+  type ClientPorts,
+  type RangeOptions,
+  type StoreLocation,
+} from '../../client/index.ts'
 import type { ExpectedStore } from '../../client/connection/store-tracking.ts'
 import { UndiciTransport } from '../../client/connection/undici-transport.ts'
 import { expecting } from '../../client/open-core.ts'
@@ -178,18 +185,22 @@ interface ClientChoices extends Pick<SelectedStore, 'endpoints' | 'expected'> {
 /**
  * Creates the client for a command. Commands with a single write use no session, because opening and closing one would
  * take two more writes.
- *
- * With an explicit timeout, the client waits for a cluster that is starting. Otherwise it fails immediately if no
- * endpoint accepts connections.
  */
 export function openClient(options: CommonOptions, choices: ClientChoices): Client {
-  const { endpoints, expected, sessions, isAnonymous } = choices
+  const { endpoints, sessions, isAnonymous } = choices
   const { timeout: timeoutMs, ca, cert, key, tokenFile } = options
-  const tls = { ca, cert, key }
-  const failFast = (): FailFastTransport => new FailFastTransport(endpoints, new UndiciTransport(tls, expected))
-  const ports = timeoutMs === undefined ? { transport: failFast() } : {}
   const identity = isAnonymous ? {} : identityOf(tokenFile)
-  return new Client({ endpoints, timeoutMs, sessions, tls, ...identity }, expecting(ports, expected))
+  return new Client({ endpoints, timeoutMs, sessions, tls: { ca, cert, key }, ...identity }, portsOf(options, choices))
+}
+
+/** With an explicit timeout, a client waits for a cluster that is starting. Otherwise it fails if no endpoint is open. */
+export function portsOf(
+  { timeout, ca, cert, key }: CommonOptions,
+  { endpoints, expected }: Pick<SelectedStore, 'endpoints' | 'expected'>,
+): ClientPorts {
+  if (timeout !== undefined) return expecting({}, expected)
+  const transport = new FailFastTransport(endpoints, new UndiciTransport({ ca, cert, key }, expected))
+  return expecting({ transport }, expected)
 }
 
 /**

@@ -49,7 +49,7 @@ export function shownFile(value: string | undefined): string | undefined {
 
 const OPERAND = String.raw` [\w.@-]*[\w@-]`
 const WITHOUT_OPERAND =
-  'status|export|doctor|top|restore|purge|store list|member (?:list|cancel)|auth (?:init|list|rescue)|upgrade (?:status|finish)'
+  'status|export|doctor|clients|locks|top|restore|purge|store list|member (?:list|cancel)|auth (?:init|list|rescue)|upgrade (?:status|finish)'
 const WITH_OPERAND =
   'get|compact|transfer-leader|backup(?: list| verify)?|store (?:adopt|create)|auth (?:mode|revoke|role|token)|' +
   'member (?:add|replace|remove|promote|demote|distrust)'

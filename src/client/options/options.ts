@@ -254,7 +254,7 @@ export interface ClientOptions {
   readonly endpoints: string | readonly string[]
   /**
    * The author to record in the history, such as `ada@laptop`, up to 100 characters. It is not verified. For
-   * authenticated requests, the account is recorded instead.
+   * authenticated requests, the account is recorded instead. `quorate clients` shows it in both cases.
    */
   readonly name?: string | undefined
   /**

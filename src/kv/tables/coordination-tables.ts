@@ -119,6 +119,18 @@ export class CoordinationTables implements CoordinationState {
     })
   }
 
+  liveQueue(kind: LockKind, name: KeyString): readonly QueueEntry[] {
+    return this.locks.queue(kind, name)
+  }
+
+  liveQueues(): Iterable<readonly QueueEntry[]> {
+    return this.locks.allQueues()
+  }
+
+  liveEntryOf(lease: LeaseId): QueueEntry | undefined {
+    return this.leaseTable.get(lease)?.contender
+  }
+
   holdsLock(id: LeaseId): boolean {
     const entry = this.leaseTable.get(id)?.contender
     return (

@@ -67,9 +67,13 @@ export class LockTable {
     return this.queue(kind, name)[0]
   }
 
+  allQueues(): Iterable<readonly QueueEntry[]> {
+    return this.#queues.values()
+  }
+
   /** Up to `max` queues whose holder has a token above `after`, ordered by that token. */
   queues(after: number, max: number, matches?: (name: KeyString) => boolean): readonly (readonly QueueEntry[])[] {
-    return [...this.#queues.values()]
+    return [...this.allQueues()]
       .filter(([holder]) => holder!.token > after && matches?.(holder!.name) !== false)
       .sort(([a], [b]) => a!.token - b!.token)
       .slice(0, max)

@@ -1,6 +1,6 @@
 // The audit log records every write in the cluster with its account, as this node applies it, and every request that
 // this node denies. It never delays a request. If the sink falls behind, it records how many lines it dropped.
-import type { AuthChange } from '../../api/auth.ts'
+import type { AuthChange, Role } from '../../api/auth.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { requiredPermissions } from '../../api/required-permissions.ts'
@@ -30,6 +30,8 @@ export class AuditLog {
   #index: number
   #secondEndsAtMs = -Infinity
   #denied = 0
+  /** The roles before the next command. The state has only those after the whole entry. */
+  #roles = new Map<string, Role | null>()
 
   /** `index` is the last applied log index. */
   constructor(sink: AuditSink, clock: Pick<Clock, 'now'>, index: number) {
@@ -49,13 +51,32 @@ export class AuditLog {
         // The submitting node will retry this command.
         if (result.kind === 'refused' && result.reason === 'unchecked') return
         const account = authStamp === undefined ? '' : accountOf(authStamp, at)
+        const ending = describeResult(result)
+        const roles = command.op === 'auth' && ending.outcome === 'done' ? this.#changeRoles(command.changes) : []
         this.#sink.write({
           index: id.index,
           account,
           ...describeCommand(command as ClientCommand),
-          ...describeResult(result),
+          ...(roles.length > 0 && { roles }),
+          ...ending,
         })
       })
+    })
+  }
+
+  /** Call it between entries, whenever the roles may have changed. */
+  onRoles(roles: ReadonlyMap<string, Role>): void {
+    this.#roles = new Map(roles)
+  }
+
+  /** Returns each role before and after its change. It is null if it does not exist. */
+  #changeRoles(changes: readonly AuthChange[]): object[] {
+    return changes.flatMap((change) => {
+      if (change.kind !== 'role') return []
+      const { name, role } = change
+      const old = this.#roles.get(name)
+      this.#roles.set(name, role)
+      return { name, old: old ?? null, new: role }
     })
   }
 

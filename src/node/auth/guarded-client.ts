@@ -61,6 +61,13 @@ export class GuardedClient {
     return token.expiresAtMs !== 0 && this.#context.timeMs >= token.expiresAtMs ? '' : token.account
   }
 
+  /** Like `account`, but it is also set if the token has expired. */
+  get claimedAccount(): string {
+    if (this.#credentials === undefined || 'commonName' in this.#credentials) return this.account
+    const token = this.#context.auth.tokens.get(this.#credentials.tokenId)
+    return token?.hash === this.#credentials.hash ? token.account : ''
+  }
+
   get address(): string | undefined {
     const address = this.#caller?.remoteAddress
     return address && unmapped(address)

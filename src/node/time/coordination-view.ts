@@ -1,8 +1,14 @@
 // Presents leases and locks to callers. The remaining time of a lease is an estimate, from which clients also judge
 // whether a waiter is silent. Log entries alone decide what expires.
-import type { LeaseId } from '../../api/commands.ts'
+import type { ClientCommand, LeaseId } from '../../api/commands.ts'
 import type { CoordinationState } from '../../kv/index.ts'
-import type { NodeLeaseInfo, NodeLeaseSummary, CoordinationView } from '../facade.ts'
+import type { HeldLockState, LiveQueueEntry } from '../../kv/types.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import type { NodeLeaseInfo, NodeLeaseSummary, CoordinationView, LockSummary } from '../facade.ts'
+import { possibleChains } from './lock-chains.ts'
+import type { LockTimes } from './lock-times.ts'
+
+const LISTED_WAITERS = 3
 
 type Lease = NonNullable<ReturnType<CoordinationState['lease']>>
 
@@ -30,7 +36,7 @@ export function remainingOf(coordination: CoordinationState, lease: LeaseId, tim
   return found && remaining(found.expiresAtMs, timeMs)
 }
 
-export function coordinationView(coordination: CoordinationState, timeMs: number): CoordinationView {
+export function coordinationView(coordination: CoordinationState, timeMs: number, times: LockTimes): CoordinationView {
   return {
     leases: (after, max, account) => coordination.leases(after, max, account).map((lease) => summaryOf(lease, timeMs)),
     lease: (id) => {
@@ -39,12 +45,47 @@ export function coordinationView(coordination: CoordinationState, timeMs: number
     },
     lock: (kind, name) => coordination.lock(kind, name),
     heldLocks: (after, max, matches) =>
-      coordination.heldLocks(after, max, matches).map(({ kind, name, holder, waiting }) => ({
-        kind,
-        name,
-        holder,
-        waiting,
-        remainingMs: remainingOf(coordination, holder.lease, timeMs) ?? 0,
-      })),
+      summariesOf(coordination.heldLocks(after, max, matches), coordination, timeMs, times),
   }
+}
+
+function summariesOf(
+  locks: readonly HeldLockState[],
+  coordination: CoordinationState,
+  timeMs: number,
+  times: LockTimes,
+): LockSummary[] {
+  const ageOf = (atMs: number): number => Math.max(0, Math.floor(timeMs - atMs))
+  const waitedMs = (entry: LiveQueueEntry): number => ageOf(times.joinedAtMs(entry))
+  const chains = possibleChains([...coordination.liveQueues()], waitedMs)
+  return locks.map((lock) => {
+    const { kind, name, holder, waiting } = lock
+    const [head, ...waiters] = coordination.liveQueue(kind, name).slice(0, 1 + LISTED_WAITERS)
+    const awaited = chains.get(holder.token)
+    return {
+      kind,
+      name,
+      holder,
+      account: head!.lease.account,
+      heldMs: ageOf(times.heldSinceMs(lock)),
+      waiting,
+      waiters: waiters.map((waiter) => {
+        const { token, lease, owner } = waiter
+        return { token, lease: lease.id, owner, account: lease.account, waitedMs: waitedMs(waiter) }
+      }),
+      possiblyWaitsFor: awaited && { name: awaited.name, waitedMs: waitedMs(awaited) },
+      remainingMs: remainingOf(coordination, holder.lease, timeMs) ?? 0,
+    }
+  })
+}
+
+/** The name of the lock whose queue a waiter leaves with this command, if any. */
+export function abandonedLockOf(coordination: CoordinationState, command: ClientCommand): KeyString | undefined {
+  const entry =
+    command.op === 'lease-revoke'
+      ? coordination.liveEntryOf(command.lease)
+      : command.op === 'unlock'
+        ? coordination.liveQueue(command.kind, command.name).find(({ token }) => token === command.token)
+        : undefined
+  return entry?.kind === 'lock' && coordination.liveQueue('lock', entry.name)[0] !== entry ? entry.name : undefined
 }

@@ -6,7 +6,7 @@ import { usageOf } from '../../api/usage.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { CoordinationState, KvMeta, Revision } from '../../kv/types.ts'
-import { NO_CLIENT, Pool } from '../admission/pool.ts'
+import { NO_CLIENT, Pool, type Requester } from '../admission/pool.ts'
 import { Reserve } from '../admission/reserve.ts'
 import type { AppliedEntry } from '../driver/applier.ts'
 import type { WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
@@ -87,8 +87,12 @@ export class WatchHub {
   }
 
   usage(): ResourceUsage {
-    const owners = Array.from(this.#watchers, ({ requester }) => requester ?? NO_CLIENT)
-    return usageOf(owners, LIMITS.watchersMax)
+    return usageOf(this.requesters(), LIMITS.watchersMax)
+  }
+
+  /** The client of each watch. */
+  requesters(): Requester[] {
+    return Array.from(this.#watchers, ({ requester }) => requester ?? NO_CLIENT)
   }
 
   /** Never calls the sink synchronously. */

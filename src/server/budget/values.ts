@@ -38,11 +38,18 @@ export interface ReservedStream extends Omit<facade.EntryStream, 'next'> {
   ): Promise<T | undefined>
 }
 
+/** Sees the commands of one request, and their results. */
+export interface WriteObserver {
+  onSubmit(command: ClientCommand, node: facade.NodeWithValues): void
+  onResult(command: ClientCommand, result: CommandResult): void
+}
+
 export class ValueAccess {
   readonly #host: BudgetHost
   readonly #node: facade.NodeWithValues
   readonly #reservation: Reservation | (() => Reservation)
   readonly #waitMs: number | undefined
+  readonly #observer: WriteObserver | undefined
 
   /**
    * @param memory A request that responds as soon as it has its result may pass a function that opens the reservation.
@@ -54,11 +61,13 @@ export class ValueAccess {
     node: facade.NodeWithValues,
     memory: Reservation | (() => Reservation),
     waitMs?: number,
+    observer?: WriteObserver,
   ) {
     this.#host = host
     this.#node = node
     this.#reservation = memory
     this.#waitMs = waitMs
+    this.#observer = observer
   }
 
   get memory(): Reservation {
@@ -130,7 +139,7 @@ export class ValueAccess {
   }
 
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {
-    if (!returnsEntries(command)) return this.#node.write(command, timeoutMs, done)
+    if (!returnsEntries(command)) return this.#submit(command, timeoutMs, done)
     this.prepareWrites([command], timeoutMs, (prepared) => {
       if (prepared instanceof QuorateError) return done(prepared)
       prepared.writer.write(command, timeoutMs, (outcome, timing) => {
@@ -147,8 +156,16 @@ export class ValueAccess {
     done: Done<{ readonly writer: Pick<facade.NodeWithValues, 'write'>; readonly bytes: number }>,
   ): void {
     reserveResults(this.memory, { node: this.#host.node, commands, timeoutMs: this.#waitMs ?? timeoutMs }, (bytes) =>
-      done(typeof bytes === 'number' ? { writer: this.#node, bytes } : bytes),
+      done(typeof bytes === 'number' ? { writer: { write: this.#submit.bind(this) }, bytes } : bytes),
     )
+  }
+
+  #submit(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {
+    this.#observer?.onSubmit(command, this.#host.node)
+    this.#node.write(command, timeoutMs, (outcome, timing) => {
+      if (!(outcome instanceof QuorateError)) this.#observer?.onResult(command, outcome)
+      done(outcome, timing)
+    })
   }
 
   #pages(stream: facade.EntryStream): ReservedStream {

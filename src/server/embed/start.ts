@@ -11,6 +11,7 @@ import {
 } from '../config/index.ts'
 import type { Logger } from '../../node/ports.ts'
 import { createLogger } from '../observability/logger.ts'
+import { WarningLog } from '../observability/warning-log.ts'
 import { loadModule } from '../../package-root.ts'
 import type { RunningNode } from '../running-node.ts'
 import { embeddedConfig, type EmbedOptions } from './embed-options.ts'
@@ -93,7 +94,7 @@ async function acquire(options: EmbedOptions): Promise<EmbeddedNode> {
 async function open(options: EmbedOptions, { config: loaded, warnings }: LoadedConfig): Promise<NodeSupervisor> {
   // The application may change its working directory before the node has started.
   const config = withAbsolutePaths(loaded)
-  const logger = (options.logger ?? defaultLogger(config)) as PinoLogger
+  const { logger } = WarningLog.of((options.logger ?? defaultLogger(config)) as PinoLogger)
   for (const warning of warnings) logger.warn({}, warning)
   if (options.thread === 'worker') return WorkerSupervisor.start({ ...options, dataDir: config.dataDir }, logger)
   const hasPeers = options.cluster !== undefined || options.join !== undefined

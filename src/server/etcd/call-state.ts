@@ -1,4 +1,5 @@
 // Per-call logic that gRPC and the gateway share: contexts, deadlines, metrics and the mapping of errors.
+import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import type { ProtocolHost, RequestMeasurement } from '../http/protocol-handler.ts'
@@ -45,7 +46,7 @@ export class CallState {
     // This runs for every call, and an object spread is several times slower.
     const { store, memory, watches, localUrl, authority, measured } = this.#options
     const node = this.#node
-    const values = new ValueAccess(this.host, node, memory, MEMORY_WAIT_MS)
+    const values = new ValueAccess(this.host, node, memory, MEMORY_WAIT_MS, measured.activity)
     const deadlineMs = store.clock.now() + timeoutMs
     return { store, memory, watches, localUrl, authority, measured, node, values, hasToken: this.hasToken, deadlineMs }
   }
@@ -67,6 +68,8 @@ export class CallState {
 }
 
 const NO_LEADER = ETCD.noLeader().message
+/** These errors describe the data, so they do not count as failures of their caller. */
+const RESULTS = new Set([ETCD.keyNotFound().message, ETCD.nobodyLeads().message])
 
 /**
  * Converts an error to the status of the call. An unexpected error is logged, and its details are hidden from the
@@ -78,6 +81,9 @@ export function asStatus({ host, hasToken, requiresLeader, measured }: CallState
   const status = known ?? new GrpcError(CODE.internal, 'Internal error. See the log of this node for details.')
   measured.code = errorCodeOf(status, error)
   measured.countRejection(status.limit)
+  // The original error is more specific than etcd's.
+  const failure = error instanceof QuorateError ? error : { code: measured.code, message: status.message }
+  if (!RESULTS.has(status.message)) measured.activity?.onError({ code: failure.code, detail: failure.message })
   // The Go client treats "no leader" as permanent, so only callers that set `hasleader` receive it. In etcd, other
   // callers time out.
   if (!requiresLeader && status.message === NO_LEADER) return ETCD.timedOut()

@@ -121,14 +121,15 @@ export class GrpcConnection {
 
   /** Creates the state of a new call. */
   begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): CallState {
-    const token = headers['token'] ?? headers['authorization']?.replace(/^bearer +/i, '')
+    const token = (headers['token'] ?? headers['authorization']?.replace(/^bearer +/i, ''))?.toString()
     const measured = this.#host.measure(name, headers['traceparent'] as string | undefined)
+    if (!name.startsWith('/grpc.health.')) measured.activity = this.store.activityOf(token, this.#socket, headers)
     return new CallState({
       host: this.#host,
       store: this.store,
       memory,
       watches: this.#watches,
-      token: token === undefined ? undefined : String(token),
+      token,
       caller: this.#socket,
       forwardedFor: headers['x-forwarded-for'],
       localUrl: this.#visit.localUrl,

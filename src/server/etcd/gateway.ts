@@ -30,6 +30,8 @@ export function serveExchange(host: ProtocolHost, store: EtcdServer, exchange: G
   const { authorization, host: authority, 'grpc-timeout': timeout } = exchange.headers
   const { localUrl, caller, measured, memory } = exchange
   const token = authorization?.replace(/^bearer +/i, '')
+  // Here, a token needs no "Bearer".
+  measured.activity = store.activityOf(token, caller, exchange.headers)
   const watches = new WatchQuota(WATCHES_MAX)
   const requiresLeader = exchange.headers['grpc-metadata-hasleader'] === 'true'
   const state = new CallState({

@@ -367,8 +367,11 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
 
   closed(): void {
     const isUnanswered = !this.#isOver && !this.#hasBegun
-    if (isUnanswered && this.#lateAtMs !== undefined && this.#connection.store.clock.now() >= this.#lateAtMs)
-      this.#state.measured.code = 'TIMEOUT'
+    if (isUnanswered && this.#lateAtMs !== undefined && this.#connection.store.clock.now() >= this.#lateAtMs) {
+      const { measured } = this.#state
+      measured.code = 'TIMEOUT'
+      measured.activity?.onError({ code: 'TIMEOUT', detail: 'The deadline of the call passed.' })
+    }
     this.#isOver = true
     this.#frames.clear()
     this.#memory.close()

@@ -96,6 +96,8 @@ export class KeepAliveStream implements StreamHandler<LeaseRequest> {
         renewal.response = { header, ID: renewal.lease, TTL: await renew(context, renewal.lease) }
       }),
     )
+    context.measured.activity?.count('write', batch.length)
+    context.measured.activity?.finish('write')
     this.#respond()
     for (const [at, outcome] of outcomes.entries()) {
       if (outcome.status === 'fulfilled') continue

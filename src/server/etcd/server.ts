@@ -1,6 +1,8 @@
 // State shared by all calls: the node without permission checks, the lock queues, and the cluster and member ids.
+import type { IncomingHttpHeaders } from 'node:http'
+import type { RequestActivity } from '../callers/request-activity.ts'
 import { CredentialReader } from '../http/parsing/credentials.ts'
-import type { Caller, NodeFacade, NodeWithValues } from '../../node/facade.ts'
+import type { Caller, NodeFacade, NodeWithValues, TokenCredentials } from '../../node/facade.ts'
 import type { Clock } from '../../node/ports.ts'
 import type { ProtocolHost } from '../http/protocol-handler.ts'
 import { LockQueues } from './lock-queues.ts'
@@ -51,8 +53,15 @@ export class EtcdServer {
 
   /** Returns the node, restricted to the permissions of this token. */
   nodeFor(token: string | undefined, caller?: Caller, forwardedFor?: string | string[]): NodeWithValues {
-    const authorization = token === undefined ? undefined : `Bearer ${token}`
-    return this.#host.nodeFor(this.#credentials.of({ authorization }), caller, forwardedFor)
+    return this.#host.nodeFor(this.#credentialsOf(token), caller, forwardedFor)
+  }
+
+  activityOf(token: string | undefined, caller: Caller, headers: IncomingHttpHeaders): RequestActivity | undefined {
+    return this.#host.activityOf?.(this.#credentialsOf(token), caller, headers)
+  }
+
+  #credentialsOf(token: string | undefined): TokenCredentials | undefined {
+    return this.#credentials.of({ authorization: token === undefined ? undefined : `Bearer ${token}` })
   }
 
   get isServing(): boolean {

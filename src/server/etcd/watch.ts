@@ -128,6 +128,8 @@ export class EtcdWatch implements WatchSink {
       this.#stream.reject(this.#rejection)
       return this.#stream.left(this)
     }
+    this.#context.measured.activity?.count('read')
+    this.#context.measured.activity?.finish('read')
     const isFromNow = this.#request.start_revision === 0 && this.position >= 0
     this.#stream.send({ watch_id: this.id, created: true }, isFromNow ? this.position : undefined)
     if (this.#outcome === undefined) this.resume()
@@ -250,6 +252,8 @@ export class EtcdWatch implements WatchSink {
     if (isRevoked || FATAL.has(error.code)) return this.#stream.fail(error)
     const reason = this.#reasonFor(error)
     if (reason === undefined) return this.#retryAfter(error)
+    this.#context.measured.activity?.onError({ code: error.code, detail: error.message })
+    this.#context.measured.activity?.finish('read')
     // Reject instead of confirming first: after a plain "created", the Go client would discard the reason.
     if (!this.#isConfirmed) this.#rejection = reason
     this.#end({ cancel_reason: reason })

@@ -7,6 +7,7 @@ import { sleep } from '../../lib/timers.ts'
 import { systemClock } from '../../system-clock.ts'
 import type { LeaseId } from '../../api/commands.ts'
 import type { MemoryBudget } from '../budget/memory-budget.ts'
+import { RequestActivity } from '../callers/request-activity.ts'
 import { assert, type AssertionError } from '../../lib/assert.ts'
 import type { NodeWithValues } from '../../node/facade.ts'
 import type { HttpContext, HttpServices } from './context.ts'
@@ -84,6 +85,8 @@ export interface HttpApp {
   readonly dispatcher: Dispatcher
   /** `localhost` binds 127.0.0.1 and, if available, ::1. */
   listen(address: Address): Promise<void>
+  /** The open client connections. */
+  sockets(): Iterable<Socket>
   /** The text of `/metrics`, or undefined if the node has no metrics. */
   metrics(): Promise<string | undefined>
   /**
@@ -171,7 +174,8 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   const listen = (address: Address): Promise<void> => listenOn(address, server, connections, options.log)
   const useCredentials: HttpApp['useCredentials'] = (credentials) => acceptor?.useCredentials(credentials)
   const metrics = async (): Promise<string | undefined> => (await options.metrics?.(meter))?.text
-  return { server, dispatcher, listen, metrics, announceShutdown, drain, useCredentials }
+  const sockets = (): Iterable<Socket> => connections.sockets
+  return { server, dispatcher, listen, sockets, metrics, announceShutdown, drain, useCredentials }
 }
 
 const protocolHostOf = ({ node, stores }: HttpAppOptions, responder: Responder, meter: RequestMeter): ProtocolHost => ({
@@ -185,6 +189,8 @@ const protocolHostOf = ({ node, stores }: HttpAppOptions, responder: Responder, 
     record.begin(meter.countsOfProtocolCall(name), name, traceparent)
     return record
   },
+  activityOf: (credentials, caller, headers) =>
+    new RequestActivity(meter.callers, responder.senderWith(credentials, caller, headers)),
   report: (error) => responder.report(error, 'an etcd API request failed with an internal error'),
 })
 

@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import type { ErrorCode } from '../../api/errors.ts'
 import type { LimitName } from '../../api/overload.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
+import type { RequestActivity } from '../callers/request-activity.ts'
 import type { Caller, RequestTiming } from '../../node/facade.ts'
 
 /** The methods that endpoints can have, in the order of the `Allow` header. Every path supports OPTIONS. */
@@ -63,6 +64,8 @@ export interface RequestRecorder {
   code: ErrorCode | 'OK'
   /** The timing of the request's phases, if the node reported it. */
   timing: RequestTiming | undefined
+  /** Undefined if the request does not count for any caller, like a health check. */
+  activity?: RequestActivity | undefined
   /** Counts a rejection by `limit`, if there is one. A batch or a stream can have several. */
   countRejection(limit: LimitName | undefined): void
   countBatchItem(access: 'read' | 'write'): void

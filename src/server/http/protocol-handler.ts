@@ -6,6 +6,7 @@ import type { QuorateError } from '../../api/errors.ts'
 import type { ClientIdentity } from '../../api/usage.ts'
 import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
+import type { RequestActivity } from '../callers/request-activity.ts'
 import type { Caller, TokenCredentials, NodeWithValues } from '../../node/facade.ts'
 import type { RequestRecord } from './responses/request-meter.ts'
 import type { CertificateLogin } from './connections/certificate-login.ts'
@@ -16,7 +17,7 @@ import type { StoreService } from './store-service.ts'
 /** The measurements that a protocol handler records for one call. */
 export type RequestMeasurement = Pick<
   RequestRecord,
-  'isWaiting' | 'code' | 'timing' | 'countRejection' | 'markAsRead' | 'responded'
+  'isWaiting' | 'code' | 'timing' | 'countRejection' | 'markAsRead' | 'responded' | 'activity'
 >
 
 /** The services that the server provides to a protocol handler. */
@@ -34,6 +35,8 @@ export interface ProtocolHost {
    * Starts measuring a call. `name` becomes the route label in the metrics, so it must come from a small, fixed set.
    */
   measure(name: string, traceparent: string | undefined): RequestMeasurement
+  /** Starts counting a call for its caller. */
+  activityOf?(credentials: TokenCredentials | undefined, caller: Caller, headers: IncomingHttpHeaders): RequestActivity
   /** Logs an error that indicates a bug. */
   report(error: unknown): void
 }

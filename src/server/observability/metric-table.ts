@@ -145,6 +145,17 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
     read: ({ node }) => byMember(node, ({ reachable }) => (reachable === null ? null : Number(reachable)), Math.max),
   },
   {
+    name: 'quorate_peer_connected',
+    help: 'Whether this node has a connection to the peer port of the member.',
+    labels: ['member'],
+    read: ({ node }) => [...node.connectedPeers].map(([member, isConnected]) => [Number(isConnected), { member }]),
+  },
+  ofNode(
+    'quorate_election_timeout_seconds',
+    'Configured election timeout of this node.',
+    (node) => node.electionTimeoutMs / 1_000,
+  ),
+  {
     name: 'quorate_member_lag_entries',
     help: 'Number of log entries that the member has not yet persisted. Exported only by the leader.',
     labels: ['member'],

@@ -1,7 +1,7 @@
 // Parses and formats the URL fragment, which identifies the view, the prefix and the open key.
 import { decodeKey, encodeKey, type UiKey } from './key-names.ts'
 
-export const VIEWS = ['keys', 'live', 'cluster', 'locks', 'figures'] as const
+export const VIEWS = ['keys', 'live', 'cluster', 'locks', 'figures', 'clients'] as const
 export type ViewName = (typeof VIEWS)[number]
 
 export interface UiRoute {

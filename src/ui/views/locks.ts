@@ -1,6 +1,7 @@
 // The Locks view: locks, elections and leases, with their holders, waiters and remaining TTLs.
 import type { ComponentChild } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
+import type { ListedLock, ListedWaiter } from '../../api/json/held-locks.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { highlightProps } from '../components/highlight.ts'
 import { html } from '../components/html.ts'
@@ -15,20 +16,7 @@ import { readJson, useHealth } from '../api-client/health.ts'
 import { write } from '../api-client/request.ts'
 import { TimeLeft } from './key-metadata.ts'
 
-interface Contender {
-  readonly token: number
-  readonly lease: string
-  readonly owner: string
-}
-
-interface HeldLock {
-  readonly kind: 'lock' | 'election'
-  readonly name?: string
-  readonly name64?: string
-  readonly holder: Contender
-  readonly waiting: number
-  readonly remainingMs: number
-}
+type Contender = ListedLock['holder'] & Partial<Pick<ListedWaiter, 'account' | 'waitedMs'>>
 
 interface Lease {
   readonly id: string
@@ -39,7 +27,7 @@ interface Lease {
 }
 
 interface Found {
-  readonly locks: readonly HeldLock[]
+  readonly locks: readonly ListedLock[]
   readonly leases: readonly Lease[]
   readonly isMore: boolean
   /** The node omits the locks and leases that this account may not see. */
@@ -89,7 +77,7 @@ export function Locks() {
   usePolling(
     async (signal) => {
       try {
-        const { locks, more } = await readJson<{ locks: HeldLock[]; more: boolean }>(`/v1/locks?limit=${SHOWN}`, {
+        const { locks, more } = await readJson<{ locks: ListedLock[]; more: boolean }>(`/v1/locks?limit=${SHOWN}`, {
           signal,
         })
         const page = await readJson<{ leases: Lease[]; more: boolean }>(`/v1/leases?limit=${SHOWN}`, { signal })
@@ -118,7 +106,7 @@ export function Locks() {
       <${Table}
         title="Locks and elections"
         caveat=${isFiltered ? 'Without the admin permission, you see only the names that you may lock.' : undefined}
-        columns=${['Name', 'Holder', 'Queue', 'Expiry', '']}
+        columns=${['Name', 'Holder', 'Held at least', 'Queue', 'Expiry', '']}
         rows=${locks.map((lock) => html`<${LockRow} key=${lock.holder.token} lock=${lock} isWanted=${prefix !== '' && keyOfDocument(lock.name, lock.name64) === prefix} />`)}
       />
       <${Table}
@@ -169,13 +157,18 @@ async function confirmAndDelete(path: string, question: Parameters<typeof confir
   }
 }
 
-const Holder = ({ contender: { owner, token } }: { contender: Contender }) => html`
+const Holder = ({ contender: { owner, token, account, waitedMs } }: { contender: Contender }) => html`
   <span title=${owner}>${holderOf(owner) || html`<span class="hint">unnamed</span>`}</span>
   <span class="hint number">token ${count(token)}</span>
+  ${account !== undefined && html`<span class="hint">${` account ${account}`}</span>`}
+  ${waitedMs !== undefined && html`<span class="hint">${` has waited at least ${duration(waitedMs)}`}</span>`}
 `
 
-function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
-  const { kind, name, name64, holder, waiting, remainingMs } = lock
+const chainText = ({ name, name64, waitedMs }: NonNullable<ListedLock['possiblyWaitsFor']>): string =>
+  `Possible chain: its process has waited at least ${duration(waitedMs)} for ${labelOf(keyOfDocument(name, name64))}. That may be an unrelated caller.`
+
+function LockRow({ lock, isWanted }: { lock: ListedLock; isWanted: boolean }) {
+  const { kind, name, name64, holder, account, heldMs, waiting, waiters, possiblyWaitsFor, remainingMs } = lock
   const [queue, setQueue] = useState<readonly Contender[]>()
   const key: UiKey = keyOfDocument(name, name64)
   const path = `/v1/${kind}s/${encodeKey(key)}`
@@ -189,14 +182,18 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
   const release = (): Promise<void> =>
     confirmAndDelete(`${path}?token=${holder.token}`, {
       title: `Release ${labelOf(key)}?`,
-      text: `${holderOf(holder.owner) || 'The holder'} loses it immediately, and the next waiter acquires it. Writes with the old fencing token are rejected.`,
+      text: `${holderOf(holder.owner) || 'The holder'} loses it immediately, and the next waiter acquires it. The old holder is not stopped, and only its fenced writes are rejected.`,
       action: 'Release',
       isDangerous: true,
     })
   return html`
     <tr ...${highlightProps(isWanted)}>
       <td><b>${labelOf(key)}</b> ${kind === 'election' && html`<span class="hint">election</span>`}</td>
-      <td><${Holder} contender=${holder} /></td>
+      <td>
+        <${Holder} contender=${{ ...holder, account }} />
+        ${possiblyWaitsFor && html`<div class="hint">${chainText(possiblyWaitsFor)}</div>`}
+      </td>
+      <td><span class="narrow hint">held at least </span>${heldMs === undefined ? 'unknown' : duration(heldMs)}</td>
       <td>
         ${
           waiting === 0
@@ -207,7 +204,7 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
                   ${count(waiting)} waiting
                 </button>`
         }
-        ${queue?.map((contender) => html`<div><${Holder} contender=${contender} /></div>`)}
+        ${(queue ?? waiters?.slice(0, 1))?.map((contender) => html`<div><${Holder} contender=${waiters?.find(({ token }) => token === contender.token) ?? contender} /></div>`)}
       </td>
       <td><${TimeLeft} ms=${remainingMs} /></td>
       <td class="end"><button type="button" onClick=${release}>Release</button></td>

@@ -8,7 +8,7 @@ import { VIEWS } from '../model/route.ts'
 
 const KEYS = [
   [`${COMMAND_KEY} K`, 'Jump to any key, lock or node'],
-  ['1 … 5', 'Switch views'],
+  ['1 … 6', 'Switch views'],
   ['/', 'Find keys'],
   ['↑ ↓ Enter', 'Move in a list and open an item'],
   ['←', 'Go to the parent folder'],

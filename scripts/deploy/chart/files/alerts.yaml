@@ -23,6 +23,15 @@ groups:
           summary: One more failure will cost the cluster its quorum.
           action: Start or replace the member that "quorate member list" shows as unavailable.
 
+      - alert: QuoratePeersDisconnected
+        # The leader still reaches the member, so the failure tolerance does not show this.
+        expr: quorate_peer_connected == 0 and on (job, store, member) quorate_member_alive == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot connect to {{ $labels.member }}, so they may elect no leader if the current one fails.'
+          action: Check the network between their peer ports.
+
       - alert: QuorateNodeStalled
         expr: max without (cause) (quorate_stalled) == 1
         for: 2m

@@ -27,19 +27,24 @@ function space(node: NodeReport): Finding[] {
 const SLOW_SYNC_SECONDS = 0.02
 const IMPLAUSIBLE_SYNC_SECONDS = 0.000_02
 
-const relief = (name: string, store: string | undefined): string =>
-  store === undefined
-    ? `make the node a standby: quorate member demote ${name}`
-    : `move the store: quorate store move ${store} ${machineOfMember(store, name)} MACHINE`
+/** A demotion would also help, but it reduces the failure tolerance. */
+function relief(name: string, fastest: string, store: string | undefined): string {
+  const transfer = `while it is the leader, run quorate transfer-leader ${fastest}`
+  if (store === undefined) return `use a faster disk; ${transfer}`
+  return `use a faster disk, or move the store: quorate store move ${store} ${machineOfMember(store, name)} MACHINE`
+}
 
 function speed(nodes: readonly NodeReport[], store: string | undefined): Finding[] {
   const means = nodes.flatMap((node) => {
     const mean = node.samples?.mean('quorate_log_sync_seconds')
     // The `slowness` check reports a disk that the node itself sees as slow.
     const isReported = node.status?.slow?.some(({ part }) => part === 'disk') === true
-    return mean === undefined ? [] : [{ name: nameOf(node), mean, isReported }]
+    return mean === undefined
+      ? []
+      : [{ name: nameOf(node), mean, isReported, isVoter: node.status?.role !== 'learner' }]
   })
   const best = Math.min(...means.map(({ mean }) => mean))
+  const others = means.filter(({ isVoter }) => isVoter).sort((a, b) => a.mean - b.mean)
   return means.flatMap(({ name, mean, isReported }) => {
     if (isReported) return []
     if (mean < IMPLAUSIBLE_SYNC_SECONDS)
@@ -50,6 +55,7 @@ function speed(nodes: readonly NodeReport[], store: string | undefined): Finding
           'check which device --data-dir is on',
         ),
       ]
+    const fastest = others.find((other) => other.name !== name)?.name ?? 'NAME'
     const isWorse = means.length > 1 && mean > 3 * best
     if (mean < SLOW_SYNC_SECONDS || (means.length > 1 && !isWorse && mean < 5 * SLOW_SYNC_SECONDS)) return []
     return [
@@ -58,7 +64,7 @@ function speed(nodes: readonly NodeReport[], store: string | undefined): Finding
         isWorse
           ? 'the other nodes are faster; while this node is the leader, every write waits for its disk'
           : 'every write waits for a disk sync',
-        isWorse ? `use a faster disk, or ${relief(name, store)}` : 'use faster disks, preferably SSDs',
+        isWorse ? relief(name, fastest, store) : 'use faster disks, preferably SSDs',
       ),
     ]
   })

@@ -5,8 +5,8 @@ import { nameOf, note, type DoctorCheck, type Finding, type NodeReport } from '.
 
 /** One failure or restart causes fewer. */
 const ELECTIONS_MIN = 3
-/** The default election timeout. */
-const PAUSE_SECONDS_MIN = 0.3
+/** For releases that do not export theirs. */
+const DEFAULT_ELECTION_SECONDS = 0.3
 const RECENTLY = `in the last ${RECENT_MINUTES} minutes`
 
 export const incidents: DoctorCheck = ({ answering }) => [...elections(answering), ...expiredLocks(answering)]
@@ -33,7 +33,9 @@ function elections(nodes: readonly NodeReport[]): Finding[] {
 const pauses = (nodes: readonly NodeReport[]): string[] =>
   nodes.flatMap((node) => {
     const seconds = gauge(node, 'quorate_recent_pause_seconds')
-    return seconds < PAUSE_SECONDS_MIN ? [] : [`${nameOf(node)} paused for ${seconds.toFixed(1)} s`]
+    // A shorter pause causes no election.
+    const timeout = node.samples?.one('quorate_election_timeout_seconds') ?? DEFAULT_ELECTION_SECONDS
+    return seconds < timeout ? [] : [`${nameOf(node)} paused for ${seconds.toFixed(1)} s`]
   })
 
 const starts = (nodes: readonly NodeReport[]): string[] =>

@@ -1,5 +1,6 @@
 // Detects unreachable voters, an unsuitable number of voters, and advertised URLs that clients cannot use.
-import { note, problem, type DoctorCheck } from '../check.ts'
+import type { MemberStatus } from '../../../api/json/status.ts'
+import { note, problem, type DoctorCheck, type Finding } from '../check.ts'
 
 /** `member add` and `member demote` would change the voters of `main`. */
 const RESIZE_STORE = 'a store keeps its number of machines; to change it, copy its keys to a new store'
@@ -29,7 +30,7 @@ export const members: DoctorCheck = ({ cluster, store }) => {
       note(
         `there are ${voters.length} voters`,
         `${voters.length - 1} would tolerate the same number of failures and be faster`,
-        store === undefined ? 'add a member, or make one a standby: quorate member demote NAME' : RESIZE_STORE,
+        store === undefined ? makeOdd(voters.length) : RESIZE_STORE,
       ),
     )
   for (const { name, url } of all)
@@ -46,7 +47,25 @@ export const members: DoctorCheck = ({ cluster, store }) => {
           `start ${name} with --advertise`,
         ),
       )
-  return findings
+  return [...findings, ...sharedUrls(all)]
+}
+
+/** A demotion of one of two voters would leave a single synchronous copy. */
+const makeOdd = (voters: number): string =>
+  voters === 2
+    ? 'add a member: quorate member add NAME'
+    : 'add a member, or make one a standby: quorate member demote NAME'
+
+function sharedUrls(all: readonly MemberStatus[]): Finding[] {
+  return [...new Set(all.map(({ url }) => url))].flatMap((url) => {
+    const names = all.filter((member) => member.url === url).map(({ name }) => name)
+    if (url === null || url === '' || names.length === 1) return []
+    return note(
+      `${names.join(', ')} advertise the same URL, ${url}`,
+      'unless it is a load balancer, clients that discover the members reach only one of them, and fail when it is down',
+      'if it is not, start each with its own --advertise URL, one at a time',
+    )
+  })
 }
 
 const isRemoteUrl = (url: string | null): boolean =>

@@ -1,5 +1,36 @@
 // Detects endpoints that are unreachable from this machine.
-import { isSameEndpoint, note, problem, type DoctorCheck } from '../check.ts'
+import { EXPIRED_ADVICE } from '../../../client/connection/tls-advice.ts'
+import { isSameEndpoint, note, problem, type DiagnosisInput, type DoctorCheck, type Finding } from '../check.ts'
+import { certificates } from './certificates.ts'
+
+const expiredOn = (endpoint: string, failure: string): Finding =>
+  problem(
+    `the certificate of ${endpoint} has expired`,
+    failure,
+    'replace its files; the node reloads them automatically',
+  )
+
+/** Explains why no node has responded. */
+export function withoutAnyNode(view: Pick<DiagnosisInput, 'nodes' | 'nowMs' | 'ownCertificates'>): Finding[] {
+  const { nodes, nowMs, ownCertificates = [] } = view
+  const own = ownCertificates.filter(({ expiresAtMs }) => expiresAtMs <= nowMs)
+  const expired = [
+    ...certificates({ nodes, answering: [], cluster: undefined, nowMs, ownCertificates: own }),
+    ...nodes.flatMap(({ endpoint, failure = '' }) =>
+      failure.includes(EXPIRED_ADVICE) ? expiredOn(endpoint, failure) : [],
+    ),
+  ]
+  const others = nodes.filter(({ failure = '' }) => !failure.includes(EXPIRED_ADVICE))
+  if (others.length === 0) return expired
+  return [
+    ...expired,
+    problem(
+      others.length === nodes.length ? 'no node responds' : 'no other node responds',
+      others.map(({ endpoint, failure }) => `${endpoint}: ${failure ?? 'no response'}`).join('; '),
+      'start the nodes, or select other nodes with --endpoints; if they are running, they may be overloaded, so check their logs and CPU',
+    ),
+  ]
+}
 
 /** Skips members that the leader cannot reach either, because the `members` check reports them. */
 export const reachability: DoctorCheck = ({ nodes, cluster }) =>
@@ -11,7 +42,10 @@ export const reachability: DoctorCheck = ({ nodes, cluster }) =>
     .map(({ endpoint, isAdvertised, failure = 'the request timed out' }) => {
       const runs = cluster?.members.find(({ url, reachable }) => isSameEndpoint(url, endpoint) && reachable === true)
       // This is normal for a node in a container or behind a proxy.
-      if (isAdvertised === true && runs !== undefined)
+      const isElsewhere = isAdvertised === true && runs !== undefined
+      if (failure.includes(EXPIRED_ADVICE))
+        return { ...expiredOn(endpoint, failure), level: isElsewhere ? 'note' : 'problem' }
+      if (isElsewhere)
         return note(
           `${runs.name} is running, but ${endpoint} is unreachable from this machine`,
           failure,

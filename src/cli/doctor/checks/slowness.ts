@@ -7,15 +7,20 @@ interface Symptom {
   readonly part: string
   readonly member: string
   readonly detail: string
+  /** The member's peer address is known to need no name server. */
+  readonly hasIpAddress: boolean
 }
 
-export const slowness: DoctorCheck = ({ answering }) => {
+const IP_ADDRESS = /^(?:[\d.]+|\[.*\]):\d+$/
+
+export const slowness: DoctorCheck = ({ answering, cluster }) => {
   const symptoms = answering.flatMap((node) =>
     (node.status?.slow ?? []).map(({ part, member = nameOf(node), detail }) => ({
       node: nameOf(node),
       part,
       member,
       detail,
+      hasIpAddress: cluster?.members.some(({ name, peer }) => name === member && IP_ADDRESS.test(peer)) === true,
     })),
   )
   return symptoms.filter((symptom) => !isRedundant(symptom, symptoms, answering)).flatMap(findingOf)
@@ -31,7 +36,7 @@ function isRedundant(symptom: Symptom, all: readonly Symptom[], answering: reado
   return part === 'connection' && !detail.includes('DNS') && !answering.some((other) => nameOf(other) === member)
 }
 
-function findingOf({ node, part, member, detail }: Symptom): Finding[] {
+function findingOf({ node, part, member, detail, hasIpAddress }: Symptom): Finding[] {
   switch (part) {
     case 'disk':
       return [problem(`the disk of ${node} is slow`, detail, 'check the device that its --data-dir is on')]
@@ -64,7 +69,7 @@ function findingOf({ node, part, member, detail }: Symptom): Finding[] {
         problem(
           `${node} cannot connect to ${member}`,
           detail,
-          `check the name servers of ${node}, and the network between the peer ports`,
+          `check ${hasIpAddress ? '' : `the name servers of ${node}, and `}the network between the peer ports`,
         ),
       ]
     default:

@@ -22,7 +22,7 @@ export const versions: DoctorCheck = ({ cluster, answering }) => {
     note(
       'the upgrade is not finished',
       'the features of the new release are rejected until it is finished',
-      'quorate upgrade finish',
+      'when you are sure that you will not downgrade, because it cannot be undone: quorate upgrade finish',
     ),
   ]
 }

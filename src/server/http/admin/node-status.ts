@@ -1,13 +1,16 @@
 // Routes that describe the node and its cluster: status, members, metrics, health checks and version.
 import { QuorateError } from '../../../api/errors.ts'
+import { withoutDetails } from '../../../api/json/diagnostics.ts'
 import { lacksOnlySpace, type HealthReport } from '../../../api/json/status.ts'
 import { memberUrl } from '../../../api/member-url.ts'
 import { localUrl } from '../connections/local-url.ts'
 import type { EndpointCall, MetricsText } from '../context.ts'
+import { PAGED_READ, pageSizeOf } from '../coordination/inspection.ts'
 import { endpoint, type SchemaName } from '../endpoint.ts'
 import * as param from '../parsing/parameters.ts'
 import { flag, isTrue } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
+import { jsonChunks } from '../responses/json-chunks.ts'
 import type { StoreService } from '../store-service.ts'
 
 const verbose = param.flag('Report all checks, not only failed ones')
@@ -51,11 +54,12 @@ export const statusEndpoints = [
     path: '/v1/diagnostics',
     operationId: 'getDiagnostics',
     summary:
-      'List the largest holders of leases, watches and connections, the accounts whose tokens expire soon, and the settings and faults of each member',
+      'List the largest holders of leases, watches and connections, the accounts whose tokens expire soon, and the settings, faults, failed requests and warnings of each member',
     permission: 'status',
     responses: { 200: 'DiagnosticsAnswer' },
     handle({ context: { connections, services }, responder, request, reply }) {
-      const found = responder.nodeFor(request).diagnostics()
+      const node = responder.nodeFor(request)
+      const found = node.diagnostics()
       const watching = connections?.watches.usage() ?? found.watches
       const isFuller = watching.used / watching.limit > found.watches.used / found.watches.limit
       const own = {
@@ -66,7 +70,28 @@ export const statusEndpoints = [
       // A member that is down should not cause a report of a slow request.
       request.record.isWaiting = true
       responder.whenResolved(request, reply, Promise.resolve(services.memberDiagnostics?.()), (members) =>
-        responder.json(reply, 200, { ...own, members }),
+        responder.json(reply, 200, { ...own, members: node.client().seesAll ? members : members?.map(withoutDetails) }),
+      )
+    },
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/v1/clients',
+    operationId: 'listClients',
+    summary: 'List the callers of all members, the busiest first',
+    permission: 'status',
+    parameters: { limit: PAGED_READ.limit },
+    responses: { 200: 'ClientsAnswer' },
+    errors: [404],
+    handle({ context: { services }, responder, request, reply, query }) {
+      if (services.clusterCallers === undefined) throw new QuorateError('NOT_FOUND', 'This node does not list callers.')
+      const limit = pageSizeOf(query)
+      request.record.isWaiting = true
+      responder.whenResolved(
+        request,
+        reply,
+        services.clusterCallers(responder.nodeFor(request).client().seesAll),
+        (all) => responder.jsonStream(reply, 200, jsonChunks({ ...all, clients: all.clients.slice(0, limit) })),
       )
     },
   }),

@@ -138,6 +138,10 @@ export class ClientConnections {
     return this.#isClosing
   }
 
+  get sockets(): Iterable<Socket> {
+    return this.#states.keys()
+  }
+
   usage(clientOf: (socket: Socket) => ClientIdentity): ResourceUsage {
     return usageOf(Array.from(this.#states.keys(), clientOf), this.#allowed)
   }

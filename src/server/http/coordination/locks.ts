@@ -158,7 +158,17 @@ function acquire(call: EndpointCall, kind: LockKind, body: QueueRequest): void {
   const command = { op: 'lock', kind, name, lease, ttlMs, waitMs, owner, value, ...dedupOf(request, bytes) } as const
   const { connection } = request
   if (connection.destroyed) return
-  const abandon = (): void => waiting?.abandon()
+  const { activity } = request.record
+  const giveUp = (): void => void (kind === 'lock' && waitMs > 0 && activity?.gaveUpOn(name))
+  const abandon = (): void => {
+    giveUp()
+    activity?.finish('write')
+    waiting?.abandon()
+  }
+  const onLocked = (revision: number, extra: FlatHeaders): void => {
+    giveUp()
+    sendLocked(call, kind, revision, extra)
+  }
   connection.on('close', abandon)
   // Even without a wait, a half-close must end the request, because a client that has timed out looks the same.
   allowIdle(reply, waitMs)
@@ -170,10 +180,10 @@ function acquire(call: EndpointCall, kind: LockKind, body: QueueRequest): void {
       if (result.kind !== 'lock') throw unexpected(result, command.op)
       if (result.isHeld)
         responder.json(reply, 200, { token: result.token, lease: result.lease }, result.revision, extra)
-      else sendLocked(call, kind, result.revision, extra)
+      else onLocked(result.revision, extra)
     }
     handleOutcome(responder, request, reply, outcome, onResult, (result, extra) => {
-      if (result.reason === 'locked') sendLocked(call, kind, result.revision, extra)
+      if (result.reason === 'locked') onLocked(result.revision, extra)
       else sendRejection(responder, reply, result, extra)
     })
   })
@@ -206,10 +216,16 @@ function listing(query: QueryParameters): (facts: CoordinationView) => object {
   }
 }
 
-const lockDocument = ({ kind, name, holder, waiting, remainingMs }: LockSummary): object => ({
+const accountField = (account: string): object => (account === '' ? {} : { account })
+
+const lockDocument = ({ kind, name, holder, account, possiblyWaitsFor: awaited, ...lock }: LockSummary): object => ({
   kind,
   ...nameField(name),
   holder: contenderDocument(holder),
-  waiting,
-  remainingMs,
+  ...accountField(account),
+  heldMs: lock.heldMs,
+  waiting: lock.waiting,
+  waiters: lock.waiters.map(({ account: own, ...waiter }) => ({ ...waiter, ...accountField(own) })),
+  ...(awaited && { possiblyWaitsFor: { ...nameField(awaited.name), waitedMs: awaited.waitedMs } }),
+  remainingMs: lock.remainingMs,
 })

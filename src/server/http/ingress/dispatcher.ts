@@ -1,15 +1,19 @@
 // The entry point that all adapters share. It starts measuring a request, runs the guard and calls the handler, so
 // these steps do not depend on how the request arrived.
 import { assert } from '../../../lib/assert.ts'
+import { RequestActivity } from '../../callers/request-activity.ts'
 import type { HttpContext } from '../context.ts'
 import type { HttpEndpoint } from '../endpoint.ts'
 import type { HttpReply, HttpRequest, IncomingRequest } from '../exchange.ts'
 import { KEY_ROUTE } from '../parsing/target.ts'
 import { RequestRecord, type RequestMeter } from '../responses/request-meter.ts'
 import type { Responder } from '../responses/responder.ts'
-import { ROUTES, variantOf } from '../routes.ts'
+import { ENDPOINTS, ROUTES, variantOf } from '../routes.ts'
 import type { RequestGuard } from './guard.ts'
 import { handlerOf, type RouteHandler } from './invoke.ts'
+
+/** Health checks and the files of the web UI. They are requested without a token, even by callers that have one. */
+const PUBLIC_ROUTES = new Set(ENDPOINTS.filter(({ permission }) => permission === 'none').map(({ path }) => path))
 
 export class Dispatcher {
   /** The handlers by declared path and method. */
@@ -35,6 +39,8 @@ export class Dispatcher {
   receive({ method, target, route, headers, connection, body }: IncomingRequest): HttpRequest {
     const record = new RequestRecord(this.#meter)
     record.begin(this.#meter.countsOf(route, method), target, headers['traceparent'] as string | undefined)
+    if (method !== 'OPTIONS' && !PUBLIC_ROUTES.has(route))
+      record.activity = new RequestActivity(this.#meter.callers, this.#responder.senderOf(connection, headers))
     return { method, target, route, headers, connection, body, record, memory: undefined }
   }
 

@@ -151,6 +151,7 @@ function execute(
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!
       request.record.countRejection(limitOfItem(result))
+      request.record.activity?.onBatchItem(result)
       // The client sends an omitted read again.
       if (result.kind !== 'left-out') request.record.countBatchItem(items[at]!.op === 'read' ? 'read' : 'write')
     }

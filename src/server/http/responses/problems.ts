@@ -15,6 +15,9 @@ const RETRY_AFTER_MS: Partial<Record<ErrorCode, number>> = {
 export interface Problem {
   readonly status: number
   readonly code: ErrorCode
+  readonly detail: string
+  /** Distinguishes rejections that share a code. */
+  readonly reason: unknown
   /** The serialized JSON document. */
   readonly body: string
   readonly retryAfterMs: number | undefined
@@ -50,7 +53,8 @@ export function problem(code: ErrorCode, detail: string, options: ProblemOptions
     ...options.details,
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
   }
-  return { status: row.status, code, body: JSON.stringify(document), retryAfterMs, limit: limitOf(options) }
+  const [body, reason] = [JSON.stringify(document), options.details?.['reason']]
+  return { status: row.status, code, detail, reason, body, retryAfterMs, limit: limitOf(options) }
 }
 
 /** Converts an error to a problem document. Reads have no side effects, so their outcome is always `not-applied`. */

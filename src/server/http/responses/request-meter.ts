@@ -4,6 +4,8 @@ import type { ErrorCode } from '../../../api/errors.ts'
 import type { LimitName } from '../../../api/overload.ts'
 import { Histogram, REQUEST_BOUNDS_MS } from '../../../lib/histogram.ts'
 import type { RequestTiming, RequestPhase } from '../../../node/facade.ts'
+import { CallerTable } from '../../callers/caller-table.ts'
+import type { RequestActivity } from '../../callers/request-activity.ts'
 import { keyOf, KEY_ROUTE, UNKNOWN_ROUTE } from '../parsing/target.ts'
 import type { RequestRecorder } from '../exchange.ts'
 
@@ -68,10 +70,12 @@ export class RequestMeter {
   readonly counts: RouteCounts[] = []
   readonly rejections: RejectionCounts = new Map()
   readonly batchItems: BatchItemCounts = { read: 0, write: 0 }
+  readonly callers: CallerTable
   readonly #byRoute = new Map<string, Map<string, RouteCounts>>()
 
-  constructor(observer: RequestObserver = NO_OBSERVER) {
+  constructor(observer: RequestObserver = NO_OBSERVER, callers = new CallerTable()) {
     this.observer = observer
+    this.callers = callers
   }
 
   /** `route` is a declared path, as returned by `routeOf`. */
@@ -122,6 +126,7 @@ export class RequestRecord implements RequestRecorder {
   isWaiting = false
   code: ResponseCode = 'OK'
   timing: RequestTiming | undefined
+  activity?: RequestActivity | undefined
 
   constructor(meter: RequestMeter) {
     this.#meter = meter
@@ -140,6 +145,7 @@ export class RequestRecord implements RequestRecorder {
 
   countBatchItem(access: keyof BatchItemCounts): void {
     this.#meter.batchItems[access]++
+    this.activity?.count(access)
   }
 
   markAsRead(): void {
@@ -156,9 +162,11 @@ export class RequestRecord implements RequestRecorder {
     this.#counts = undefined
     if (this.code === 'OK') counts.okCount++
     else counts.errors.set(this.code, (counts.errors.get(this.code) ?? 0) + 1)
-    if (this.isWaiting) return
     const endedAtMs = performance.now()
     const durationMs = endedAtMs - this.#startedAtMs
+    const isRead = counts.isRead || counts.method === 'GET' || counts.method === 'HEAD'
+    this.activity?.finish(isRead ? 'read' : 'write', endedAtMs, durationMs)
+    if (this.isWaiting) return
     counts.durations.observe(durationMs)
     const { observer } = this.#meter
     if (durationMs >= observer.slowMs || observer.isTracing) observer.report(this.#describe(counts, endedAtMs))

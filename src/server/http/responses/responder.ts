@@ -7,6 +7,7 @@ import { SLICE_BYTES } from '../../budget/limits.ts'
 import { MemoryBudget, type Reservation } from '../../budget/memory-budget.ts'
 import { writePieces, type ResponsePieces } from '../../budget/output.ts'
 import { ValueAccess, type BudgetHost } from '../../budget/values.ts'
+import { Sender } from '../../callers/sender.ts'
 import { AssertionError } from '../../../lib/assert.ts'
 import type { FaultHandler } from '../../../lib/contain.ts'
 import type { Caller, TokenCredentials, NodeFacade, NodeWithValues, Done } from '../../../node/facade.ts'
@@ -19,7 +20,7 @@ import { streamTypeOf, UNTRANSFORMED } from './line-streams.ts'
 import { jsonChunks } from './json-chunks.ts'
 import { problem, problemOf, retryHeaders, type Problem } from './problems.ts'
 import { ResponseMemory } from './response-memory.ts'
-import type { FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
+import type { FlatHeaders, HttpReply, HttpRequest, RequestHeaders } from '../exchange.ts'
 
 /**
  * A JSON response is streamed if its request has reserved more than this many bytes. The encoded text can be six times
@@ -75,7 +76,6 @@ export class Responder {
   readonly memory: ResponseMemory
   readonly #host: BudgetHost
   readonly #credentials = new CredentialReader()
-  readonly #lastCredentials = new WeakMap<Caller, TokenCredentials>()
   readonly #resolveNode: NodeFor
   readonly #log: ResponderLog
   readonly #onAssertionFailure: (error: AssertionError) => void
@@ -100,7 +100,9 @@ export class Responder {
 
   /** Like `nodeFor`, for stored values. Without `memory`, the caller must respond as soon as it has a result. */
   valuesFor(reply: HttpReply, memory?: Reservation): ValueAccess {
-    return new ValueAccess(this.#host, this.#viewFor(reply.request), memory ?? (() => this.memory.of(reply)))
+    const { request } = reply
+    const reservation = memory ?? ((): Reservation => this.memory.of(reply))
+    return new ValueAccess(this.#host, this.#viewFor(request), reservation, undefined, request.record.activity)
   }
 
   #viewFor(request: HttpRequest): NodeWithValues {
@@ -113,13 +115,24 @@ export class Responder {
     caller: Caller | undefined,
     forwardedFor?: ForwardedFor,
   ): NodeWithValues {
-    if (credentials !== undefined && caller !== undefined) this.#lastCredentials.set(caller, credentials)
     return this.#resolveNode(credentials, caller, (error) => this.abort(caller, error), forwardedFor)
+  }
+
+  senderOf(connection: Caller, headers: RequestHeaders): Sender {
+    return this.senderWith(this.#credentials.of(headers), connection, headers)
+  }
+
+  /** Like `senderOf`, for a client of any protocol. */
+  senderWith(credentials: TokenCredentials | undefined, connection: Caller, headers: RequestHeaders): Sender {
+    const last = Sender.lastOn(connection)
+    if (last?.matches(credentials, headers) === true) return last
+    const client = this.#resolveNode(credentials, connection, undefined, headers['x-forwarded-for']).client()
+    return new Sender(connection, client, credentials, headers)
   }
 
   /** Identifies a connection by its latest token, or else by its certificate. */
   clientOf(connection: Caller): ClientIdentity {
-    return this.#resolveNode(this.#lastCredentials.get(connection), connection).client()
+    return this.#resolveNode(Sender.lastOn(connection)?.credentials, connection).client()
   }
 
   /** Handles an exception that cannot be reported in a response: logs it and closes the connection. */
@@ -252,6 +265,7 @@ export class Responder {
     headers.push(...retryHeaders(failure), ...extra)
     reply.request.record.code = failure.code
     reply.request.record.countRejection(failure.limit)
+    reply.request.record.activity?.onError(failure)
     this.finish(reply, failure.status, headers, Buffer.from(failure.body))
   }
 

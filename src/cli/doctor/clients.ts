@@ -1,0 +1,77 @@
+// `quorate clients`: lists the callers of all members.
+import { ClientsAnswer, type CallerActivity, type ClusterCallers, type MissingMember } from '../../api/json/callers.ts'
+import { readRequest } from '../../client/connection/requests.ts'
+import { parserOf } from '../../client/connection/responses.ts'
+import { ClientError } from '../../client/index.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
+import type { CommonOptions } from '../shared/data-options.ts'
+import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
+import { readRoute } from '../shared/read-route.ts'
+import { runCommand, type CommandContext } from '../shared/run-command.ts'
+import { shortDuration, tableText, type Cell } from '../shared/table.ts'
+import { callerText } from './check.ts'
+
+const REQUEST = readRequest('clients', '/v1/clients', parserOf(ClientsAnswer), { takesTimeout: false })
+
+export const clients = (io: DataIo, options: CommonOptions): Promise<void> =>
+  runCommand(io, options, async (context) => {
+    const found = await readCallers(context, options)
+    await (options.json === true ? writeJson(io, found) : write(io.stdout, describe(found)))
+    return EXIT.ok
+  })
+
+/** During an upgrade, only some endpoints have the route. */
+async function readCallers(context: CommandContext, options: CommonOptions): Promise<ClusterCallers> {
+  for (const url of [undefined, ...context.endpoints])
+    try {
+      return await readRoute(context, options, REQUEST, url)
+    } catch (error) {
+      const isSkipped = error instanceof ClientError && (error.code === 'NOT_FOUND' || (url && error.retryable))
+      if (!isSkipped) throw error
+    }
+  const hint = 'pass an upgraded member in --endpoints'
+  throw new CommandFailure('NOT_FOUND', EXIT.notApplied, 'the nodes run a release that does not list its callers', hint)
+}
+
+const ago = (ms: number): string => `${shortDuration(ms)} ago`
+
+const COLUMNS: readonly (readonly [head: string, cellOf: (caller: CallerActivity) => Cell | undefined])[] = [
+  ['ACCOUNT', ({ account }) => account],
+  ['TOKEN', ({ tokenId }) => tokenId],
+  ['ADDRESS', ({ address }) => address ?? 'embedded'],
+  ['NAME', ({ name }) => name],
+  ['NODES', ({ nodes }) => nodes.join(',')],
+  ['CONNS', ({ connections }) => connections],
+  ['WATCHES', ({ watches }) => watches],
+  ['READS', ({ reads }) => reads],
+  ['WRITES', ({ writes }) => writes],
+  ['FAILURES', ({ failures }) => failures],
+  ['LAST REQUEST', ({ lastRequestAgeMs }) => ago(lastRequestAgeMs)],
+  ['LAST WRITE', ({ lastWrite }) => lastWrite && `${ago(lastWrite.ageMs)} ${lastWrite.key ?? ''}`],
+]
+
+const MISSING: Readonly<Record<MissingMember['reason'], string>> = {
+  unreachable: 'is unreachable',
+  'older-release': 'runs an older release',
+  'table-full': 'has more callers than it can remember',
+}
+
+export function describe({ clients: callers, missing, detailed }: ClusterCallers): string {
+  const columns = COLUMNS.filter(([head]) => detailed || (head !== 'TOKEN' && head !== 'NAME'))
+  const rows = callers.map((caller) => columns.map(([, cellOf]) => cellOf(caller) ?? null))
+  const failures = callers.flatMap(({ lastFailure: failure, ...caller }) => {
+    if (failure === undefined) return []
+    const detail = failure.detail === undefined ? '' : `: ${failure.detail}`
+    return `  ${callerText(caller)}, ${ago(failure.ageMs)} on ${failure.node}: ${failure.code}${detail}`
+  })
+  const lines = [
+    ...(failures.length === 0 ? [] : ['Last failures:', ...failures, '']),
+    'Reads, writes and failures are those of the last 10 minutes.',
+    ...(detailed ? [] : ['Token IDs, names, keys and error messages need the admin permission.']),
+    ...missing.map(
+      ({ name, reason }) => `missing: callers of ${name}, which ${MISSING[reason] ?? `reports ${reason}`}`,
+    ),
+  ]
+  const heads = columns.map(([head]) => head)
+  return `${tableText(heads, rows)}\n${lines.map(printable).join('\n')}\n`
+}

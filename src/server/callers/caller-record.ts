@@ -1,0 +1,161 @@
+// What one node knows about one caller: its recent requests, its last write, and its series of failures.
+import type { ErrorCode } from '../../api/errors.ts'
+import type { CallerActivity, CallerIdentity, FailureSeries } from '../../api/json/callers.ts'
+import { keyToBytes, ownText, type KeyString } from '../../lib/bytes.ts'
+import { MINUTE_MS } from '../../lib/duration.ts'
+import { RECENT_MINUTES, RecentValues } from '../../lib/recent-values.ts'
+
+export type RequestAccess = 'read' | 'write'
+
+export interface RequestFailure {
+  readonly code: ErrorCode
+  readonly detail: string
+}
+
+/** What a request has done since it was last counted. */
+export interface RequestCounts {
+  read: number
+  write: number
+  failures: number
+  /** The first of them. */
+  failure: RequestFailure | undefined
+  writtenKey: KeyString | undefined
+}
+
+interface Series extends RequestFailure {
+  readonly access: RequestAccess
+  readonly count: number
+  readonly firstAtMs: number
+  readonly lastAtMs: number
+  /** The time after which the next failure is expected: that since the previous one, or the request's duration. */
+  readonly intervalMs: number
+  /** Other requests succeeded in the meantime, so a later success does not show that the cause is gone. */
+  readonly isPartial: boolean
+}
+
+const KEY_BYTES_MAX = 256
+const DETAIL_LENGTH_MAX = 300
+const RECENT_MS = RECENT_MINUTES * MINUTE_MS
+
+/** These errors take time or depend on the request, so their cause can last although none has just occurred. */
+const UNPREDICTABLE: readonly ErrorCode[] = ['TIMEOUT', 'INTERNAL']
+/** These errors follow from the state of the node. Each request fails while that lasts. */
+const OUTAGES: readonly ErrorCode[] = ['NO_LEADER', 'NOT_READY', 'LEADERSHIP_LOST', 'STATES_DIFFER', 'NO_SPACE']
+/** A healthy cluster may need this long for a request, so an earlier timeout is the caller's own. */
+const SHORT_TIMEOUT_MS = 750
+/** `doctor` waits for longer than this before it asks, so it reports no outage that ended before it started. */
+const JUST_NOW_MS = 1_500
+/** Failures that are further apart are unrelated. */
+const INTERVAL_MS_MAX = 30_000
+
+function causeOf(code: ErrorCode, durationMs: number): FailureSeries['cause'] {
+  if (code === 'LOCKED') return 'lock'
+  if (code === 'TIMEOUT' && durationMs < SHORT_TIMEOUT_MS) return 'short-timeout'
+  return UNPREDICTABLE.includes(code) || OUTAGES.includes(code) ? 'cluster' : 'request'
+}
+
+/** The JSON parser quotes the body, and a token may have been put in the wrong place. */
+const withoutSecrets = (detail: string): string =>
+  detail.replace(/(?<=not valid JSON):.*/s, '.').replaceAll(/qt_[\w-]{20,}/g, 'qt_…')
+
+export class CallerRecord {
+  /** Increases with each new record, and serves as the cursor of a listing. */
+  readonly number: number
+  readonly identity: CallerIdentity
+  lastRequestAtMs: number
+  /** When the table last moved this record to the end of its order. */
+  movedAtMs: number
+  isForgotten = false
+  /** As of the start of the latest listing. */
+  connections = 0
+  watches = 0
+  readonly #reads = new RecentValues()
+  readonly #writes = new RecentValues()
+  readonly #failures = new RecentValues()
+  readonly #succeededAtMs = { read: -Infinity, write: -Infinity }
+  /** By cause. The one with the latest failure is last. */
+  #series: Map<FailureSeries['cause'], Series> | undefined
+  #writtenKey: KeyString | undefined
+  #writtenAtMs = 0
+
+  constructor(number: number, identity: CallerIdentity, atMs: number) {
+    this.number = number
+    this.identity = identity
+    this.lastRequestAtMs = atMs
+    this.movedAtMs = atMs
+  }
+
+  add(counts: RequestCounts, access: RequestAccess, nowMs: number, durationMs: number): void {
+    const { read, write, failures, failure, writtenKey } = counts
+    this.lastRequestAtMs = nowMs
+    if (read > 0) this.#reads.add(read, nowMs)
+    if (write > 0) this.#writes.add(write, nowMs)
+    if (writtenKey !== undefined) {
+      this.#writtenKey = ownText(writtenKey.slice(0, KEY_BYTES_MAX))
+      this.#writtenAtMs = nowMs
+    }
+    if (failure === undefined) return void (this.#succeededAtMs[access] = nowMs)
+    // A batch can fail as a whole after its items have failed.
+    this.#failures.add(Math.min(failures, read + write), nowMs)
+    this.#extendSeries(failure, access, nowMs, durationMs)
+  }
+
+  #extendSeries({ code, detail }: RequestFailure, access: RequestAccess, nowMs: number, durationMs: number): void {
+    const cause = causeOf(code, durationMs)
+    const all = (this.#series ??= new Map<FailureSeries['cause'], Series>())
+    const known = all.get(cause)
+    const before = known !== undefined && nowMs - known.lastAtMs < RECENT_MS ? known : undefined
+    const intervalMs = Math.max(durationMs, nowMs - (before?.lastAtMs ?? nowMs))
+    all.delete(cause)
+    all.set(cause, {
+      code,
+      detail: ownText(withoutSecrets(detail).slice(0, DETAIL_LENGTH_MAX)),
+      access,
+      count: (before?.count ?? 0) + 1,
+      firstAtMs: before?.firstAtMs ?? nowMs,
+      lastAtMs: nowMs,
+      intervalMs,
+      isPartial: this.#succeededAtMs[access] > nowMs - intervalMs,
+    })
+  }
+
+  activity(node: string, nowMs: number): CallerActivity {
+    const ageOf = (atMs: number): number => Math.floor(nowMs - atMs)
+    const failed = [...(this.#series?.values() ?? [])].at(-1)
+    const key = this.#writtenKey === undefined ? undefined : keyToBytes(this.#writtenKey).toString()
+    return {
+      ...this.identity,
+      nodes: [node],
+      connections: this.connections,
+      watches: this.watches,
+      lastRequestAgeMs: ageOf(this.lastRequestAtMs),
+      reads: this.#reads.sum(nowMs),
+      writes: this.#writes.sum(nowMs),
+      failures: this.#failures.sum(nowMs),
+      ...(failed && { lastFailure: { node, code: failed.code, detail: failed.detail, ageMs: ageOf(failed.lastAtMs) } }),
+      ...(key !== undefined && { lastWrite: { key, ageMs: ageOf(this.#writtenAtMs) } }),
+    }
+  }
+
+  recentFailures(nowMs: number): FailureSeries[] {
+    return [...(this.#series ?? [])]
+      .filter(([, { lastAtMs }]) => nowMs - lastAtMs < RECENT_MS)
+      .map(([cause, series]) => ({
+        ...this.identity,
+        cause,
+        code: series.code,
+        detail: series.detail,
+        count: series.count,
+        firstAgeMs: Math.floor(nowMs - series.firstAtMs),
+        lastAgeMs: Math.floor(nowMs - series.lastAtMs),
+        ongoing: this.#isOngoing(series, nowMs),
+      }))
+  }
+
+  /** A series has ended if its next failure is overdue, or if such requests now succeed and did not before. */
+  #isOngoing({ code, access, lastAtMs, intervalMs, isPartial }: Series, nowMs: number): boolean {
+    if (!isPartial && this.#succeededAtMs[access] > lastAtMs) return false
+    const isRegular = UNPREDICTABLE.includes(code) && intervalMs <= INTERVAL_MS_MAX
+    return nowMs - lastAtMs < JUST_NOW_MS + (isRegular ? 2 * intervalMs : 0)
+  }
+}

@@ -1,0 +1,96 @@
+// Collects what one request does, and adds that to the record of its caller when it ends.
+import type { BatchItemResponse } from '../../api/codec/batch-codec.ts'
+import type { CommandResult, TxnOperationResult } from '../../api/command-results.ts'
+import type { ClientCommand, TxnOperation } from '../../api/commands.ts'
+import { isKeyCommand } from '../../api/operations/table.ts'
+import { REJECTIONS } from '../../api/rejections.ts'
+import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
+import type { NodeOperations } from '../../node/facade.ts'
+import type { RequestAccess, RequestCounts, RequestFailure } from './caller-record.ts'
+import type { CallerTable } from './caller-table.ts'
+import type { Sender } from './sender.ts'
+
+const noCounts = (): RequestCounts => ({ read: 0, write: 0, failures: 0, failure: undefined, writtenKey: undefined })
+
+export class RequestActivity {
+  readonly #table: CallerTable
+  #sender: Sender
+  /** Undefined after `finish`, until a stream does more. */
+  #pending: RequestCounts | undefined = noCounts()
+
+  constructor(table: CallerTable, sender: Sender) {
+    this.#table = table
+    this.#sender = sender
+  }
+
+  get #counts(): RequestCounts {
+    return (this.#pending ??= noCounts())
+  }
+
+  /** Counts items of a batch or a stream. A request without any counts as one. */
+  count(access: RequestAccess, items = 1): void {
+    this.#counts[access] += items
+  }
+
+  onSubmit(command: ClientCommand, node: Pick<NodeOperations, 'abandonedLockOf'>): void {
+    const author = 'annotation' in command ? command.annotation?.client : undefined
+    if (author !== undefined) this.#sender = this.#sender.withAuthor(author)
+    const lock = node.abandonedLockOf(command)
+    if (lock !== undefined) this.gaveUpOn(lock)
+  }
+
+  onResult(command: ClientCommand, result: CommandResult): void {
+    const key =
+      command.op === 'put' && result.kind === 'put'
+        ? command.key
+        : isKeyCommand(command)
+          ? writtenKeyOf(command, result)
+          : undefined
+    if (key !== undefined) this.#counts.writtenKey = key
+  }
+
+  onBatchItem(item: BatchItemResponse): void {
+    if (item.kind === 'error') this.onError(item)
+    else if (item.kind === 'result' && item.result.kind === 'refused')
+      this.onError({ ...REJECTIONS[item.result.reason], reason: item.result.reason })
+  }
+
+  /** An error that describes the data is a result, not a failure. A lost fence shares its code with a condition. */
+  onError({ code, detail, reason }: RequestFailure & { readonly reason?: unknown }): void {
+    const isResult =
+      code === 'KEY_NOT_FOUND' || code === 'LOCKED' || (code === 'PRECONDITION_FAILED' && reason !== 'fenced')
+    if (!isResult) this.#fail({ code, detail })
+  }
+
+  gaveUpOn(lock: KeyString): void {
+    this.#fail({
+      code: 'LOCKED',
+      detail: `It stopped waiting for the lock ${JSON.stringify(keyToBytes(lock).toString())}.`,
+    })
+  }
+
+  #fail(failure: RequestFailure): void {
+    this.#counts.failures++
+    this.#counts.failure ??= failure
+  }
+
+  /** A stream may call this repeatedly. */
+  finish(access: RequestAccess, nowMs = performance.now(), durationMs = 0): void {
+    const counts = this.#pending
+    if (counts === undefined) return
+    this.#pending = undefined
+    if (counts.read + counts.write === 0) counts[access] = 1
+    this.#table.recordOf(this.#sender, nowMs).add(counts, access, nowMs, durationMs)
+  }
+}
+
+/** The last key that an operation has changed. A range is represented by its start. */
+function writtenKeyOf(operation: TxnOperation, result: CommandResult | TxnOperationResult): KeyString | undefined {
+  if (operation.op === 'txn' && result.kind === 'txn') {
+    const branch = result.succeeded ? operation.success : operation.failure
+    return result.results.map((inner, at) => writtenKeyOf(branch[at]!, inner)).findLast((key) => key !== undefined)
+  }
+  const isChange = result.kind === 'put' || result.kind === 'added' || (result.kind === 'deleted' && result.count > 0)
+  if (!isChange) return undefined
+  return 'key' in operation ? operation.key : 'range' in operation ? operation.range.from : undefined
+}
