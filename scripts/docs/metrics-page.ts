@@ -13,7 +13,7 @@ interface AlertRule {
 }
 
 const TOPICS = {
-  Cluster: /leader|term|tolerance|voters|member|index|snapshots|peer|digest|purge|stalled|recent/,
+  Cluster: /leader|election_timeout|term|tolerance|voters|member|index|snapshots|peer|digest|purge|stalled|recent/,
   Requests: /http|batch|write|read|watches|rejection|event_loop/,
   Data: /revision|keys|deletion|retained|leases|sessions|tokens/,
   'Disk and memory': /log|state|disk|cache|memory/,

@@ -400,7 +400,7 @@ export interface Caller {
 }
 
 /** The client of a request. All fields follow this node's state, which may be stale. */
-export interface RequestClient extends ClientIdentity {
+export interface CallingClient extends ClientIdentity {
   /** Like `account`, but it is also set if the token has expired. */
   readonly claimedAccount: string
   /** Whether it may see what concerns other accounts. */
@@ -495,7 +495,7 @@ export interface NodeFacade extends NodeOperations {
   admit(right?: ClusterRight): Promise<void>
   /** Rejects unless the caller may write all keys of these ranges. Writes nothing. */
   admitWrites(ranges: readonly KeyRange[]): Promise<void>
-  client(): RequestClient
+  client(): CallingClient
   /** Visits every lease and watch. */
   diagnostics(): Diagnostics
   /** Describes the caller's own account. */

@@ -100,7 +100,7 @@ export class RequestContext implements facade.NodeWithValues {
     return this.#node.readiness()
   }
 
-  client(): facade.RequestClient {
+  client(): facade.CallingClient {
     return this.#client
   }
 

@@ -41,6 +41,7 @@ export const callsWith = (file) => [
   [['import', file('none')], 2],
   [['status'], 0],
   [['status', '--check'], 0],
+  [['locks'], 0],
   [['cluster'], 0],
   [['member', 'list'], 0],
   [['member', 'add', 'n2'], 0],
@@ -79,7 +80,15 @@ export const callsWith = (file) => [
 ]
 
 /** With a running node, these commands run until Ctrl-C, depend on the machine, or interfere with the other cases. */
-export const NEED_A_NODE = [['watch'], ['top'], ['worker'], ['doctor'], ['auth', 'init'], ['member', 'remove', 'n2']]
+export const NEED_A_NODE = [
+  ['watch'],
+  ['top'],
+  ['worker'],
+  ['doctor'],
+  ['clients'],
+  ['auth', 'init'],
+  ['member', 'remove', 'n2'],
+]
 
 /** No case names these commands. `backup create` runs as `backup`. */
 export const EXEMPT_COMMANDS = ['serve', 'serve-store', 'dev', 'auth rescue', 'backup create', 'completion', 'complete']

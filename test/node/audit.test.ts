@@ -97,3 +97,22 @@ it.each([100, 101])('after %i denied requests, any later entry logs how many wer
   audit.onApplied({ id: { index: 2 }, batch: undefined, results: [] })
   expect(lines.slice(100)).toMatchObject(count > 100 ? [{ op: 'gap', lines: 1 }] : [])
 })
+
+it('shows each role before and after a change that took effect', () => {
+  const lines = []
+  const audit = new AuditLog({ write: (line) => lines.push(line) }, { now: () => 0 }, 1)
+  const [first, second] = [{ cluster: ['status'] }, { cluster: ['metrics'] }]
+  audit.onRoles(new Map([['ops', first]]))
+  const commands = [null, second, null, first].map((role) => ({
+    op: 'auth',
+    changes: [{ kind: 'role', name: 'ops', role }, created],
+  }))
+  const results = commands.map((_, at) => (at === 0 ? { kind: 'refused', reason: 'denied' } : { kind: 'auth' }))
+  audit.onApplied({ id: { index: 2 }, batch: { groups: [{ tag: { number: 1 }, commands }] }, results: [results] })
+  expect(lines.map(({ roles }) => roles)).toEqual([
+    undefined,
+    [{ name: 'ops', old: first, new: second }],
+    [{ name: 'ops', old: second, new: null }],
+    [{ name: 'ops', old: null, new: first }],
+  ])
+})

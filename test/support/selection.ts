@@ -16,7 +16,7 @@ export const tagged = (tag: 'quick' | 'slow' | 'weekly' | 'isolated'): string =>
 const QUICK = find(
   [
     ...under('api', 'conventions', 'kv', 'lib', 'node', 'raft', 'stores', 'storage/wal', 'transport'),
-    ...under('server/budget', 'server/config', 'scripts/docs', 'scripts/mutate'),
+    ...under('server/budget', 'server/callers', 'server/config', 'scripts/docs', 'scripts/mutate'),
     'test/storage/*.test.ts',
     'test/storage/state-db/distrust-codec.test.ts',
     'test/server/restart-policy.test.ts',

@@ -73,7 +73,7 @@ export const ClientsAnswer = object({
 export interface FailureSeries extends Infer<typeof failureSeries> {}
 export const failureSeries = object({
   ...callerIdentity.properties,
-  /** What caused them: the cluster, a very short timeout, the request or its permissions, or a lock that stayed busy. */
+  /** The cluster, a very short timeout, the request or its permissions, or a lock that stayed busy. */
   cause: extensible(oneOf('cluster', 'short-timeout', 'request', 'lock')),
   /** That of the latest failure. */
   code: text,

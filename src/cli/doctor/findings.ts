@@ -2,7 +2,7 @@
 import { MAIN_STORE } from '../../api/stores.ts'
 import type { ClusterStatus } from '../../client/index.ts'
 import { withConnection, type ConnectionFlags } from '../shared/suggested-command.ts'
-import { type CatalogReport, type DoctorCheck, type Finding, type NodeReport, type OwnCertificate } from './check.ts'
+import type { CatalogReport, DoctorCheck, Finding, NodeReport, OwnCertificate } from './check.ts'
 import { access } from './checks/access.ts'
 import { backups } from './checks/backups.ts'
 import { callers } from './checks/callers.ts'

@@ -193,7 +193,7 @@ export function openClient(options: CommonOptions, choices: ClientChoices): Clie
   return new Client({ endpoints, timeoutMs, sessions, tls: { ca, cert, key }, ...identity }, portsOf(options, choices))
 }
 
-/** With an explicit timeout, a client waits for a cluster that is starting. Otherwise it fails if no endpoint is open. */
+/** With an explicit timeout, a client waits for a starting cluster. Otherwise it fails if no endpoint is open. */
 export function portsOf(
   { timeout, ca, cert, key }: CommonOptions,
   { endpoints, expected }: Pick<SelectedStore, 'endpoints' | 'expected'>,

@@ -22,13 +22,13 @@ export function possibleChains(
   const waits = new Map<string, LiveQueueEntry | null>()
   for (const waiter of locks.flatMap((queue) => queue.slice(1)))
     waits.set(processOf(waiter), waits.has(processOf(waiter)) ? null : waiter)
-  for (const [process, waiter] of waits)
-    if (waiter === null || waiter.owner === '' || waitedMs(waiter) < LONG_WAIT_MS) waits.delete(process)
-  const held = new Map([...waits.keys()].map((process) => [process, [] as number[]]))
+  for (const [client, waiter] of waits)
+    if (waiter === null || waiter.owner === '' || waitedMs(waiter) < LONG_WAIT_MS) waits.delete(client)
+  const held = new Map([...waits.keys()].map((client) => [client, [] as number[]]))
   if (held.size > 0) for (const [holder] of locks) held.get(processOf(holder!))?.push(holder!.token)
   return new Map(
-    [...held].flatMap(([process, tokens]) => {
-      const waiter = waits.get(process)!
+    [...held].flatMap(([client, tokens]) => {
+      const waiter = waits.get(client)!
       const isStuck = tokens.length <= HELD_MAX && tokens.every((token) => token < waiter.token)
       return isStuck ? tokens.map((token) => [token, waiter] as const) : []
     }),

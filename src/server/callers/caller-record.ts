@@ -38,9 +38,9 @@ const DETAIL_LENGTH_MAX = 300
 const RECENT_MS = RECENT_MINUTES * MINUTE_MS
 
 /** These errors take time or depend on the request, so their cause can last although none has just occurred. */
-const UNPREDICTABLE: readonly ErrorCode[] = ['TIMEOUT', 'INTERNAL']
+const UNPREDICTABLE = new Set<ErrorCode>(['TIMEOUT', 'INTERNAL'])
 /** These errors follow from the state of the node. Each request fails while that lasts. */
-const OUTAGES: readonly ErrorCode[] = ['NO_LEADER', 'NOT_READY', 'LEADERSHIP_LOST', 'STATES_DIFFER', 'NO_SPACE']
+const OUTAGES = new Set<ErrorCode>(['NO_LEADER', 'NOT_READY', 'LEADERSHIP_LOST', 'STATES_DIFFER', 'NO_SPACE'])
 /** A healthy cluster may need this long for a request, so an earlier timeout is the caller's own. */
 const SHORT_TIMEOUT_MS = 750
 /** `doctor` waits for longer than this before it asks, so it reports no outage that ended before it started. */
@@ -51,7 +51,7 @@ const INTERVAL_MS_MAX = 30_000
 function causeOf(code: ErrorCode, durationMs: number): FailureSeries['cause'] {
   if (code === 'LOCKED') return 'lock'
   if (code === 'TIMEOUT' && durationMs < SHORT_TIMEOUT_MS) return 'short-timeout'
-  return UNPREDICTABLE.includes(code) || OUTAGES.includes(code) ? 'cluster' : 'request'
+  return UNPREDICTABLE.has(code) || OUTAGES.has(code) ? 'cluster' : 'request'
 }
 
 /** The JSON parser quotes the body, and a token may have been put in the wrong place. */
@@ -138,24 +138,23 @@ export class CallerRecord {
   }
 
   recentFailures(nowMs: number): FailureSeries[] {
-    return [...(this.#series ?? [])]
-      .filter(([, { lastAtMs }]) => nowMs - lastAtMs < RECENT_MS)
-      .map(([cause, series]) => ({
-        ...this.identity,
-        cause,
-        code: series.code,
-        detail: series.detail,
-        count: series.count,
-        firstAgeMs: Math.floor(nowMs - series.firstAtMs),
-        lastAgeMs: Math.floor(nowMs - series.lastAtMs),
-        ongoing: this.#isOngoing(series, nowMs),
-      }))
+    const recent = [...(this.#series ?? [])].filter(([, { lastAtMs }]) => nowMs - lastAtMs < RECENT_MS)
+    return Array.from(recent, ([cause, series]) => ({
+      ...this.identity,
+      cause,
+      code: series.code,
+      detail: series.detail,
+      count: series.count,
+      firstAgeMs: Math.floor(nowMs - series.firstAtMs),
+      lastAgeMs: Math.floor(nowMs - series.lastAtMs),
+      ongoing: this.#isOngoing(series, nowMs),
+    }))
   }
 
   /** A series has ended if its next failure is overdue, or if such requests now succeed and did not before. */
   #isOngoing({ code, access, lastAtMs, intervalMs, isPartial }: Series, nowMs: number): boolean {
     if (!isPartial && this.#succeededAtMs[access] > lastAtMs) return false
-    const isRegular = UNPREDICTABLE.includes(code) && intervalMs <= INTERVAL_MS_MAX
+    const isRegular = UNPREDICTABLE.has(code) && intervalMs <= INTERVAL_MS_MAX
     return nowMs - lastAtMs < JUST_NOW_MS + (isRegular ? 2 * intervalMs : 0)
   }
 }

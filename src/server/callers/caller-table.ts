@@ -31,6 +31,9 @@ export interface OpenConnections {
   readonly watches: Iterable<object | undefined>
 }
 
+const rank = ({ cause, ongoing, account }: FailureSeries): number =>
+  2 * Number(ongoing && cause === 'cluster') + Number(account !== undefined)
+
 export class CallerTable {
   /** By account, or '', and then by `keyOfCaller`. The most recently active record of each account is last. */
   readonly #byAccount = new Map<string, Map<string, CallerRecord>>()
@@ -107,8 +110,6 @@ export class CallerTable {
 
   /** For each cause, the series that matter most: ongoing ones, those of accounts, and then the longest. */
   failures(nowMs = performance.now()): FailureSeries[] {
-    const rank = ({ cause, ongoing, account }: FailureSeries): number =>
-      2 * Number(ongoing && cause === 'cluster') + Number(account !== undefined)
     const all = [...this.#all]
       .flatMap((record) => record.recentFailures(nowMs))
       .sort((a, b) => rank(b) - rank(a) || b.count - a.count)

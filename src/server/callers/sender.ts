@@ -5,7 +5,7 @@ import { ANNOTATION_LIMITS } from '../../api/change-metadata.ts'
 import { CLIENT_HEADER } from '../../api/headers.ts'
 import type { CallerIdentity } from '../../api/json/callers.ts'
 import { ownText } from '../../lib/bytes.ts'
-import type { RequestClient, TokenCredentials } from '../../node/facade.ts'
+import type { CallingClient, TokenCredentials } from '../../node/facade.ts'
 import type { CallerRecord } from './caller-record.ts'
 
 const NAME = CLIENT_HEADER.toLowerCase()
@@ -16,7 +16,7 @@ const ADDRESS_LENGTH_MAX = 64
 const LAST_SENDERS = new WeakMap<object, Sender>()
 
 export class Sender {
-  readonly client: RequestClient
+  readonly client: CallingClient
   readonly credentials: TokenCredentials | undefined
   /** When its first request arrived. */
   readonly arrivedAtMs = performance.now()
@@ -37,7 +37,7 @@ export class Sender {
 
   constructor(
     connection: object,
-    client: RequestClient,
+    client: CallingClient,
     credentials: Sender['credentials'],
     headers: IncomingHttpHeaders,
   ) {

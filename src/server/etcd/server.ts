@@ -1,6 +1,6 @@
 // State shared by all calls: the node without permission checks, the lock queues, and the cluster and member ids.
-import type { IncomingHttpHeaders } from 'node:http'
 import type { RequestActivity } from '../callers/request-activity.ts'
+import type { RequestHeaders } from '../http/exchange.ts'
 import { CredentialReader } from '../http/parsing/credentials.ts'
 import type { Caller, NodeFacade, NodeWithValues, TokenCredentials } from '../../node/facade.ts'
 import type { Clock } from '../../node/ports.ts'
@@ -56,7 +56,7 @@ export class EtcdServer {
     return this.#host.nodeFor(this.#credentialsOf(token), caller, forwardedFor)
   }
 
-  activityOf(token: string | undefined, caller: Caller, headers: IncomingHttpHeaders): RequestActivity | undefined {
+  activityOf(token: string | undefined, caller: Caller, headers: RequestHeaders): RequestActivity | undefined {
     return this.#host.activityOf?.(this.#credentialsOf(token), caller, headers)
   }
 

@@ -130,6 +130,7 @@ const REQUESTS = [
   ['list leases', ['GET', '/v1/leases'], []],
   ['see the members', ['GET', '/v1/cluster'], []],
   ['see the status', ['GET', '/v1/status'], []],
+  ['list the callers', ['GET', '/v1/clients'], [{ cluster: ['status'] }]],
   ['see the largest holders', ['GET', '/v1/diagnostics'], [{ cluster: ['status'] }]],
   ['read the metrics', ['GET', '/metrics'], [{ cluster: ['metrics', 'status'] }]],
   ['compact', ['POST', '/v1/compact', { body: { revision: 1 } }], [ADMIN]],

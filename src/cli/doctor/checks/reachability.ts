@@ -3,8 +3,8 @@ import { EXPIRED_ADVICE } from '../../../client/connection/tls-advice.ts'
 import { isSameEndpoint, note, problem, type DiagnosisInput, type DoctorCheck, type Finding } from '../check.ts'
 import { certificates } from './certificates.ts'
 
-const expiredOn = (endpoint: string, failure: string): Finding =>
-  problem(
+const expiredOn = (endpoint: string, failure: string, report = problem): Finding =>
+  report(
     `the certificate of ${endpoint} has expired`,
     failure,
     'replace its files; the node reloads them automatically',
@@ -43,8 +43,7 @@ export const reachability: DoctorCheck = ({ nodes, cluster }) =>
       const runs = cluster?.members.find(({ url, reachable }) => isSameEndpoint(url, endpoint) && reachable === true)
       // This is normal for a node in a container or behind a proxy.
       const isElsewhere = isAdvertised === true && runs !== undefined
-      if (failure.includes(EXPIRED_ADVICE))
-        return { ...expiredOn(endpoint, failure), level: isElsewhere ? 'note' : 'problem' }
+      if (failure.includes(EXPIRED_ADVICE)) return expiredOn(endpoint, failure, isElsewhere ? note : problem)
       if (isElsewhere)
         return note(
           `${runs.name} is running, but ${endpoint} is unreachable from this machine`,

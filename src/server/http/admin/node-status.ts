@@ -2,13 +2,13 @@
 import { QuorateError } from '../../../api/errors.ts'
 import { withoutDetails } from '../../../api/json/diagnostics.ts'
 import { lacksOnlySpace, type HealthReport } from '../../../api/json/status.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { memberUrl } from '../../../api/member-url.ts'
 import { localUrl } from '../connections/local-url.ts'
 import type { EndpointCall, MetricsText } from '../context.ts'
-import { PAGED_READ, pageSizeOf } from '../coordination/inspection.ts'
 import { endpoint, type SchemaName } from '../endpoint.ts'
 import * as param from '../parsing/parameters.ts'
-import { flag, isTrue } from '../parsing/query.ts'
+import { flag, isTrue, limitOf } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
 import { jsonChunks } from '../responses/json-chunks.ts'
 import type { StoreService } from '../store-service.ts'
@@ -80,12 +80,14 @@ export const statusEndpoints = [
     operationId: 'listClients',
     summary: 'List the callers of all members, the busiest first',
     permission: 'status',
-    parameters: { limit: PAGED_READ.limit },
+    parameters: {
+      limit: param.integer(`The number of callers, at most ${WIRE_LIMITS.pageEntriesMax}; by default all`),
+    },
     responses: { 200: 'ClientsAnswer' },
     errors: [404],
     handle({ context: { services }, responder, request, reply, query }) {
       if (services.clusterCallers === undefined) throw new QuorateError('NOT_FOUND', 'This node does not list callers.')
-      const limit = pageSizeOf(query)
+      const limit = query.has('limit') ? limitOf(query, WIRE_LIMITS.pageEntriesMax) : Infinity
       request.record.isWaiting = true
       responder.whenResolved(
         request,

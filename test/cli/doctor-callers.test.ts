@@ -1,0 +1,156 @@
+// What `doctor` says about failing requests and logged warnings, and that its advice does no harm.
+import { describe, expect, it } from 'vitest'
+import { callers } from '../../src/cli/doctor/checks/callers.ts'
+import { incidents } from '../../src/cli/doctor/checks/incidents.ts'
+import { members } from '../../src/cli/doctor/checks/members.ts'
+import { slowness } from '../../src/cli/doctor/checks/slowness.ts'
+import { warnings } from '../../src/cli/doctor/checks/warnings.ts'
+import { diagnose } from '../../src/cli/doctor/findings.ts'
+import { MetricSamples } from '../../src/cli/doctor/samples.ts'
+import { shortDuration } from '../../src/cli/shared/table.ts'
+import { EXPIRED_ADVICE } from '../../src/client/connection/tls-advice.ts'
+
+/** Two nodes report the same members. */
+function viewOf(reports, status = {}) {
+  const diagnostics = { members: Object.entries(reports).map(([name, report]) => Object.assign({ name }, report)) }
+  return { answering: ['n1', 'n2'].map((name) => ({ status: { name, ...status }, diagnostics })) }
+}
+const headlines = (findings) => findings.map(({ level, what }) => `${level}: ${what}`)
+
+describe('failures', () => {
+  const series = (facts) => ({
+    account: 'shop',
+    address: '10.0.0.5',
+    cause: 'cluster',
+    code: 'TIMEOUT',
+    count: 3,
+    firstAgeMs: 3_000,
+    lastAgeMs: 2_000,
+    ongoing: true,
+    ...facts,
+  })
+  const rejected = { cause: 'request', code: 'PERMISSION_DENIED' }
+
+  it.each([
+    [[{}], ['problem: requests keep failing on n2 with TIMEOUT']],
+    [[{ ongoing: false }], ['note: requests failed on n2 with TIMEOUT']],
+    [[{ count: 2 }], []],
+    [[{ firstAgeMs: 2_999 }], []],
+    [[{ count: 2 }, { count: 1, ongoing: false }], ['note: requests failed on n2 with TIMEOUT']],
+    [
+      [{ count: 2 }, { count: 1, code: 'NO_LEADER', lastAgeMs: 0 }, { code: 'INTERNAL', ongoing: false }],
+      ['problem: requests keep failing on n2 with NO_LEADER and TIMEOUT'],
+    ],
+    [[{ cause: 'short-timeout', count: 5 }], ['note: 5 requests of shop at 10.0.0.5 exceeded a very short timeout']],
+    [[{ ...rejected, count: 5 }], ['note: 5 requests of shop at 10.0.0.5 were rejected']],
+    [[{ ...rejected, count: 4 }], []],
+    [[{ cause: 'lock', count: 2 }], ['note: shop at 10.0.0.5 gave up waiting for a lock 2 times']],
+    [[{ cause: 'lock', count: 1 }], []],
+    [[{ cause: 'of-a-later-release', count: 9 }], []],
+  ])('%j', (all, expected) => {
+    expect(headlines(callers(viewOf({ n1: {}, n2: { failures: all.map(series) } })))).toEqual(expected)
+  })
+
+  it('of one caller are added up over all members, with the latest error', () => {
+    const own = { ...rejected, name: 'web\n', tokenId: 'abc' }
+    const view = viewOf({
+      n1: { failures: [series({ ...own, detail: 'newer', lastAgeMs: 1_000 })] },
+      n2: { failures: [series({ ...own, detail: 'older' })] },
+    })
+    expect(callers(view)).toMatchObject([
+      {
+        what: '6 requests of shop at 10.0.0.5 ("web\\n", token abc) were rejected',
+        why: 'the last one, 1s ago, ended with PERMISSION_DENIED: "newer"',
+        remedy: expect.stringContaining('quorate auth list'),
+      },
+    ])
+  })
+
+  it('are reported for the five callers that have the most', () => {
+    const failures = [5, 9, 7, 10, 6, 8].map((count) => series({ ...rejected, count, address: `${count}` }))
+    const counts = callers(viewOf({ n1: { failures } })).map(({ what }) => Number.parseInt(what))
+    expect(counts).toEqual([10, 9, 8, 7, 6])
+  })
+})
+
+describe('warnings', () => {
+  const warning = (text, facts) => ({ text, startup: false, count: 1, ageMs: 5_000, ...facts })
+
+  it('are quoted once for all members that logged them', () => {
+    const view = viewOf({
+      n2: { warnings: [warning('few\nfiles', { startup: true }), warning('no backup', { count: 3 }), warning('once')] },
+      n1: { warnings: [warning('few\nfiles', { startup: true, ageMs: 180_000 })] },
+      n3: {},
+    })
+    expect(warnings(view)).toMatchObject([
+      { level: 'note', what: 'n1, n2 logged a warning at startup, 5s ago', why: 'few files' },
+      { what: 'n2 logged a warning 3 times, last 5s ago', why: 'no backup' },
+      { what: 'n2 logged a warning 5s ago', why: 'once' },
+    ])
+  })
+
+  it('are only mentioned without the admin permission', () => {
+    const view = viewOf({ n1: { warnings: [warning(), warning(undefined, { ageMs: 2_000 })] } })
+    expect(headlines(warnings(view))).toEqual(['note: n1 logged warnings, the latest 2s ago'])
+  })
+
+  it('are left out while another check explains them', () => {
+    const reports = { n1: { warnings: [warning('slow', { topic: 'slowness' }), warning('new', { topic: 'later' })] } }
+    const textsOf = (status) => warnings(viewOf(reports, status)).map(({ why }) => why)
+    expect([textsOf({}), textsOf({ slow: [{ part: 'disk', detail: '' }] })]).toEqual([['slow', 'new'], ['new']])
+  })
+})
+
+describe('advice', () => {
+  const voter = (name, facts) => ({ name, kind: 'voter', reachable: true, url: `http://${name}:7700`, ...facts })
+
+  it('names the members that advertise one URL', () => {
+    const urls = ['http://lb', 'http://n2', 'http://lb', null, null]
+    const cluster = { tolerance: 2, members: urls.map((url, at) => voter(`n${at + 1}`, { url })) }
+    expect(headlines(members({ cluster }))).toEqual(['note: n1, n3 advertise the same URL, http://lb'])
+  })
+
+  it.each([
+    [2, false],
+    [4, true],
+  ])('for %i voters includes a demotion: %s', (length, isAdvised) => {
+    const cluster = { members: Array.from({ length }, (_, at) => voter(`n${at}`)) }
+    expect(members({ cluster }).some(({ remedy }) => remedy.includes('demote'))).toBe(isAdvised)
+  })
+
+  it.each([
+    ['10.0.0.2:7701', false],
+    ['[::2]:7701', false],
+    ['n2.example:7701', true],
+  ])('for the peer %s mentions name servers: %s', (peer, isMentioned) => {
+    const slow = [{ part: 'connection', member: 'n2', detail: '' }]
+    const answering = [{ status: { name: 'n1', slow } }, { status: { name: 'n2' } }]
+    const cluster = { members: [voter('n1', { peer: '10.0.0.1:7701' }), voter('n2', { peer })] }
+    expect(slowness({ answering, cluster })[0].remedy.includes('name servers')).toBe(isMentioned)
+  })
+
+  it('blames only a pause that is as long as the election timeout', () => {
+    const causeOf = (seconds) => {
+      const text = `quorate_recent_elections 3\nquorate_recent_pause_seconds ${seconds}\nquorate_election_timeout_seconds 2`
+      return incidents({ answering: [{ status: { name: 'n1' }, samples: new MetricSamples(text) }] })[0].why
+    }
+    expect([1.9, 2].map(causeOf)).toEqual(['no node has paused or restarted', 'n1 paused for 2.0 s'])
+  })
+
+  it.each([
+    [[EXPIRED_ADVICE], ['problem: the certificate of 0 has expired']],
+    [
+      ['refused', EXPIRED_ADVICE],
+      ['problem: the certificate of 1 has expired', 'problem: no other node responds'],
+    ],
+    [['refused'], ['problem: no node responds']],
+  ])('starts with an expired certificate (%#)', (failures, expected) => {
+    const nodes = failures.map((failure, at) => ({ endpoint: `${at}`, failure }))
+    expect(headlines(diagnose(nodes, 0))).toEqual(expected)
+  })
+})
+
+it('a duration is rounded down', () => {
+  const seconds = [0.9, 119, 120, 7_199, 7_200, 172_799, 172_800]
+  expect(seconds.map((count) => shortDuration(count * 1_000)).join(' ')).toBe('0s 119s 2m 119m 2h 47h 2d')
+})

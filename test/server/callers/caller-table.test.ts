@@ -1,0 +1,239 @@
+// The table of callers: who gets a record, what is counted, when failures continue, and what bounds it.
+import { describe, expect, it } from 'vitest'
+import { DAY_MS, MINUTE_MS } from '../../../src/lib/duration.ts'
+import { CALLERS_MAX, CallerTable } from '../../../src/server/callers/caller-table.ts'
+import { RequestActivity } from '../../../src/server/callers/request-activity.ts'
+import { Sender } from '../../../src/server/callers/sender.ts'
+
+const NOTHING_OPEN = { sockets: [], watches: [] }
+const NO_LOCKS = { abandonedLockOf: () => undefined }
+
+const senderOf = ({ account = '', address = '10.0.0.1', tokenId, name, connection = {} } = {}) =>
+  new Sender(connection, { claimedAccount: account, address }, tokenId && { tokenId }, { 'quorate-client': name })
+
+function request(table, sender, atMs, { access = 'write', code, durationMs, during } = {}) {
+  const activity = new RequestActivity(table, sender)
+  during?.(activity)
+  if (code !== undefined) activity.onError({ code, detail: `because of ${code}` })
+  activity.finish(access, atMs, durationMs)
+}
+
+function list(table, nowMs, open = NOTHING_OPEN) {
+  const callers = []
+  for (let after = 0; after !== null;) {
+    const page = table.page('n1', after, () => open, nowMs)
+    expect(Buffer.byteLength(JSON.stringify(page))).toBeLessThan(60_000)
+    callers.push(...page.callers)
+    after = page.next
+  }
+  return callers
+}
+
+function rowAfter(during) {
+  const table = new CallerTable()
+  request(table, senderOf(), 1_000, { during })
+  return list(table, 1_500)[0]
+}
+
+describe('a caller', () => {
+  it('is an account, a token, an address and a name, on any connection', () => {
+    const table = new CallerTable()
+    const first = { account: 'shop', tokenId: 'a', address: '10.0.0.1', name: 'web' }
+    const others = Object.keys(first).map((field) => Object.assign({}, first, { [field]: 'other' }))
+    for (const [at, caller] of [first, ...others, first].entries()) request(table, senderOf(caller), 700 * at)
+    expect(list(table, 4_000)).toMatchObject([{ ...first, writes: 2, lastRequestAgeMs: 500 }, ...others])
+  })
+
+  it('gets another record when its token stops naming an account', () => {
+    const [table, sender] = [new CallerTable(), senderOf({ account: 'shop', tokenId: 'a' })]
+    request(table, sender, 0)
+    sender.client.claimedAccount = ''
+    request(table, sender, 1)
+    expect(list(table, 2).map(({ account, tokenId }) => `${account} ${tokenId}`)).toEqual(['shop a', 'undefined a'])
+  })
+
+  it.each([
+    ['caf%C3%a9 100%', 'café 100%'],
+    [Buffer.from('café').toString('latin1'), 'café'],
+    [encodeURIComponent('😀'.repeat(101)), '😀'.repeat(100)],
+    ['', undefined],
+  ])('has the name in its header (%#)', (name, shown) => {
+    expect(senderOf({ name }).identity().name).toBe(shown)
+  })
+
+  it('is named after the author of its write, unless it has sent the header', () => {
+    const table = new CallerTable()
+    const during = (activity) => activity.onSubmit({ op: 'put', annotation: { client: 'author' } }, NO_LOCKS)
+    for (const name of [undefined, 'header']) request(table, senderOf({ name }), 0, { during })
+    expect(list(table, 1).map(({ name }) => name)).toEqual(['author', 'header'])
+  })
+
+  it('is identified again when a header of its connection changes', () => {
+    const [credentials, headers] = [{ tokenId: 'a' }, { 'x-forwarded-for': '10.0.0.9' }]
+    const sender = new Sender({}, {}, credentials, headers)
+    expect(sender.matches(credentials, { ...headers })).toBe(true)
+    expect(sender.matches(undefined, headers)).toBe(false)
+    expect(sender.matches(credentials, {})).toBe(false)
+    expect(sender.matches(credentials, { ...headers, 'quorate-client': 'web' })).toBe(false)
+    expect(sender.withAuthor('ada').matches(credentials, {})).toBe(false)
+  })
+
+  it('keeps its counts for ten minutes, and its row for a day or while it is connected', () => {
+    const [table, connection] = [new CallerTable(), {}]
+    request(table, senderOf({ connection }), 0, { access: 'read', code: 'TIMEOUT' })
+    expect(list(table, 10 * MINUTE_MS - 1)).toMatchObject([{ reads: 1, writes: 0, failures: 1, nodes: ['n1'] }])
+    expect(table.failures(10 * MINUTE_MS - 1)).toHaveLength(1)
+    expect(table.failures(10 * MINUTE_MS)).toEqual([])
+    expect(list(table, DAY_MS - 1)).toMatchObject([{ reads: 0, failures: 0, lastFailure: { ageMs: DAY_MS - 1 } }])
+    expect(list(table, DAY_MS, { sockets: [connection], watches: [] })).toMatchObject([{ connections: 1, watches: 0 }])
+    expect(list(table, DAY_MS, { sockets: [], watches: [connection, connection] })).toMatchObject([{ watches: 2 }])
+    expect(list(table, DAY_MS)).toEqual([])
+  })
+
+  it('is listed while its first request is still open', () => {
+    const connection = {}
+    senderOf({ account: 'shop', connection })
+    const open = { sockets: [connection, {}], watches: [connection, undefined] }
+    expect(list(new CallerTable(), performance.now(), open)).toMatchObject([{ connections: 1, watches: 1, reads: 0 }])
+  })
+})
+
+describe('a request', () => {
+  const refused = (reason) => ({ kind: 'result', result: { kind: 'refused', reason } })
+
+  it.each([
+    [{ kind: 'error', code: 'KEY_NOT_FOUND' }, 0],
+    [{ kind: 'result', result: { kind: 'put' } }, 0],
+    [refused('locked'), 0],
+    [{ kind: 'error', code: 'PRECONDITION_FAILED' }, 0],
+    [refused('fenced'), 1],
+    [{ kind: 'error', code: 'PERMISSION_DENIED', detail: '' }, 1],
+  ])('with the item %j has %i failures', (item, failures) => {
+    expect(rowAfter((activity) => activity.onBatchItem(item))).toMatchObject({ writes: 1, failures })
+  })
+
+  it('counts each item, no more failures than items, and keeps its first failure', () => {
+    const row = rowAfter((activity) => {
+      activity.count('read', 2)
+      activity.count('write')
+      for (const code of ['TIMEOUT', 'NO_LEADER', 'NO_LEADER', 'NO_LEADER']) activity.onError({ code, detail: 'why' })
+    })
+    const lastFailure = { node: 'n1', code: 'TIMEOUT', detail: 'why', ageMs: 500 }
+    expect(row).toMatchObject({ reads: 2, writes: 1, failures: 3, lastFailure })
+  })
+
+  it('counts once, however often it is finished', () => {
+    expect(rowAfter((activity) => activity.finish('read', 900))).toMatchObject({ reads: 1, writes: 0 })
+  })
+
+  const [put, get] = [(key) => ({ op: 'put', key }), { op: 'get', key: 'read' }]
+  const txn = { op: 'txn', success: [put('a'), put('b'), get], failure: [get, put('c')] }
+  const resultsOf = (...kinds) => kinds.map((kind) => ({ kind }))
+
+  it.each([
+    [put('k'), { kind: 'put' }, 'k'],
+    [put('k'.repeat(300)), { kind: 'put' }, 'k'.repeat(256)],
+    [put('k'), { kind: 'refused' }, undefined],
+    [{ op: 'add', key: 'k' }, { kind: 'added' }, 'k'],
+    [{ op: 'delete', key: 'k' }, { kind: 'deleted', count: 1 }, 'k'],
+    [{ op: 'delete', key: 'k' }, { kind: 'deleted', count: 0 }, undefined],
+    [{ op: 'delete-range', range: { from: 'p/' } }, { kind: 'deleted', count: 2 }, 'p/'],
+    [txn, { kind: 'txn', succeeded: true, results: resultsOf('put', 'put', 'got') }, 'b'],
+    [txn, { kind: 'txn', succeeded: false, results: resultsOf('got', 'put') }, 'c'],
+    [{ op: 'lease-revoke' }, { kind: 'deleted', count: 1 }, undefined],
+  ])('names the last key that it changed (%#)', (command, result, key) => {
+    expect(rowAfter((activity) => activity.onResult(command, result)).lastWrite).toEqual(key && { key, ageMs: 500 })
+  })
+
+  it.each([
+    ['The body is not valid JSON: "{"password": hunter2"', 'The body is not valid JSON.'],
+    [`No key qt_${'a1-_'.repeat(10)}!`, 'No key qt_…!'],
+    ['x'.repeat(301), 'x'.repeat(300)],
+  ])('leaves no secret and no long text (%#)', (detail, kept) => {
+    expect(rowAfter((activity) => activity.onError({ code: 'BAD_REQUEST', detail })).lastFailure.detail).toBe(kept)
+  })
+})
+
+describe('a series of failures', () => {
+  /** Each event has its time, its error if any, its duration, and its access. */
+  function seriesAt(nowMs, events) {
+    const [table, sender] = [new CallerTable(), senderOf()]
+    for (const [atMs, code, durationMs, access] of events) request(table, sender, atMs, { code, durationMs, access })
+    return table.failures(nowMs)
+  }
+
+  it.each([
+    ['TIMEOUT', 749, 'short-timeout'],
+    ['TIMEOUT', 750, 'cluster'],
+    ['NO_LEADER', 0, 'cluster'],
+    ['PERMISSION_DENIED', 0, 'request'],
+  ])('of %s after %i ms has the cause %s', (code, durationMs, cause) => {
+    expect(seriesAt(1_000, [[1_000, code, durationMs]])).toMatchObject([{ cause, code, count: 1 }])
+  })
+
+  const timeouts = [5_000, 10_000].map((atMs) => [atMs, 'TIMEOUT', 1_000])
+
+  it.each([
+    ['an outage just now', 1_499, [[0, 'NO_LEADER']], true],
+    ['an outage that has stopped', 1_500, [[0, 'NO_LEADER', 5_000]], false],
+    ['timeouts whose next one is due', 21_499, timeouts, true],
+    ['timeouts whose next one is overdue', 21_500, timeouts, false],
+    ['timeouts before a success', 10_200, [...timeouts, [10_100]], false],
+    ['timeouts before a success of another kind', 10_200, [...timeouts, [10_100, undefined, 0, 'read']], true],
+    ['timeouts among successes', 10_200, [timeouts[0], [7_000], timeouts[1], [10_100]], true],
+    ['timeouts after an early success', 10_200, [[100], ...timeouts, [10_100]], false],
+    ['rare timeouts', 42_000, [timeouts[0], [40_000, 'TIMEOUT', 1_000]], false],
+  ])('%s', (_, nowMs, events, ongoing) => {
+    expect(seriesAt(nowMs, events)).toMatchObject([{ ongoing }])
+  })
+
+  it('starts again after ten minutes without a failure', () => {
+    const events = [0, 1, 11, 20].map((minute) => [minute * MINUTE_MS, 'NO_LEADER'])
+    expect(seriesAt(21 * MINUTE_MS, events)).toMatchObject([{ count: 2, firstAgeMs: 600_000, lastAgeMs: 60_000 }])
+  })
+
+  it('of an account outranks those of strangers, and an ongoing one outranks all', () => {
+    const table = new CallerTable()
+    const fail = (caller, times, atMs, code = 'NO_LEADER') => {
+      for (let at = 0; at < times; at++) request(table, senderOf(caller), atMs, { code })
+    }
+    for (let times = 2; times < 9; times++) fail({ address: `stranger ${times}` }, times, 0)
+    fail({ account: 'shop', address: 'account' }, 1, 0)
+    fail({ address: 'ongoing' }, 1, 9_000)
+    fail({ address: 'denied' }, 1, 0, 'PERMISSION_DENIED')
+    const addresses = table.failures(9_000).map(({ address }) => address)
+    expect(addresses).toEqual(['ongoing', 'account', 'stranger 8', 'stranger 7', 'stranger 6', 'denied'])
+  })
+})
+
+describe('the limit', () => {
+  it.each([
+    ['addresses', (at) => ({ address: `10.${at}` })],
+    ['invalid tokens', (at) => ({ tokenId: `${at}` })],
+    ['names of one account', (at) => ({ account: 'flood', name: `${at}` })],
+  ])('keeps the other accounts among 100,000 %s', (_, callerOf) => {
+    const table = new CallerTable()
+    for (const account of ['shop', 'cache']) request(table, senderOf({ account }), 0)
+    for (let at = 0; at < 100_000; at++) request(table, senderOf(callerOf(at)), at)
+    const callers = list(table, 100_000)
+    expect(callers.slice(0, 2)).toMatchObject([{ account: 'shop' }, { account: 'cache' }])
+    expect(callers).toHaveLength(CALLERS_MAX + (callerOf(0).account === undefined ? 2 : 0))
+    expect(callers.at(-1)).toMatchObject(callerOf(99_999))
+  })
+
+  it('removes the caller that has been idle longest, and says so while that caller is recent', () => {
+    const table = new CallerTable()
+    const senders = Array.from({ length: CALLERS_MAX + 1 }, (_, at) => senderOf({ address: `${at}` }))
+    const isFull = (nowMs) => table.page('n1', 0, () => NOTHING_OPEN, nowMs).isFull
+    for (const sender of senders.slice(0, -1)) request(table, sender, 0)
+    expect(isFull(0)).toBe(false)
+    for (const at of [0, CALLERS_MAX, 1]) request(table, senders[at], 1_000)
+    const addresses = list(table, 1_000).map(({ address }) => address)
+    expect([addresses.slice(0, 2), addresses.slice(-2)].flat()).toEqual(['0', '3', `${CALLERS_MAX}`, '1'])
+    expect([10 * MINUTE_MS - 1, 10 * MINUTE_MS].map(isFull)).toEqual([true, false])
+
+    const connection = {}
+    senderOf({ address: 'only connected', connection })
+    expect(list(table, 1_000, { sockets: [connection], watches: [] }).map(({ address }) => address)).toEqual(addresses)
+  })
+})
