@@ -17,18 +17,19 @@ function viewOf(reports, status = {}) {
 }
 const headlines = (findings) => findings.map(({ level, what }) => `${level}: ${what}`)
 
+const series = (facts) => ({
+  account: 'shop',
+  address: '10.0.0.5',
+  cause: 'cluster',
+  code: 'TIMEOUT',
+  count: 3,
+  firstAgeMs: 3_000,
+  lastAgeMs: 2_000,
+  ongoing: true,
+  ...facts,
+})
+
 describe('failures', () => {
-  const series = (facts) => ({
-    account: 'shop',
-    address: '10.0.0.5',
-    cause: 'cluster',
-    code: 'TIMEOUT',
-    count: 3,
-    firstAgeMs: 3_000,
-    lastAgeMs: 2_000,
-    ongoing: true,
-    ...facts,
-  })
   const rejected = { cause: 'request', code: 'PERMISSION_DENIED' }
 
   it.each([
@@ -73,9 +74,9 @@ describe('failures', () => {
   })
 })
 
-describe('warnings', () => {
-  const warning = (text, facts) => ({ text, startup: false, count: 1, ageMs: 5_000, ...facts })
+const warning = (text, facts) => ({ text, startup: false, count: 1, ageMs: 5_000, ...facts })
 
+describe('warnings', () => {
   it('are quoted once for all members that logged them', () => {
     const view = viewOf({
       n2: { warnings: [warning('few\nfiles', { startup: true }), warning('no backup', { count: 3 }), warning('once')] },
@@ -101,9 +102,14 @@ describe('warnings', () => {
   })
 })
 
-describe('advice', () => {
-  const voter = (name, facts) => ({ name, kind: 'voter', reachable: true, url: `http://${name}:7700`, ...facts })
+const voter = (name, facts) => ({ name, kind: 'voter', reachable: true, url: `http://${name}:7700`, ...facts })
 
+const causeOf = (seconds) => {
+  const text = `quorate_recent_elections 3\nquorate_recent_pause_seconds ${seconds}\nquorate_election_timeout_seconds 2`
+  return incidents({ answering: [{ status: { name: 'n1' }, samples: new MetricSamples(text) }] })[0].why
+}
+
+describe('advice', () => {
   it('names the members that advertise one URL', () => {
     const urls = ['http://lb', 'http://n2', 'http://lb', null, null]
     const cluster = { tolerance: 2, members: urls.map((url, at) => voter(`n${at + 1}`, { url })) }
@@ -130,10 +136,6 @@ describe('advice', () => {
   })
 
   it('blames only a pause that is as long as the election timeout', () => {
-    const causeOf = (seconds) => {
-      const text = `quorate_recent_elections 3\nquorate_recent_pause_seconds ${seconds}\nquorate_election_timeout_seconds 2`
-      return incidents({ answering: [{ status: { name: 'n1' }, samples: new MetricSamples(text) }] })[0].why
-    }
     expect([1.9, 2].map(causeOf)).toEqual(['no node has paused or restarted', 'n1 paused for 2.0 s'])
   })
 

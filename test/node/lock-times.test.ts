@@ -42,6 +42,13 @@ it('the times of joins take bounded memory', () => {
   expect([1, 401, 402].map((token) => times.joinedAtMs({ token }))).toEqual([401_000, 401_000, 402_000])
 })
 
+const entryOf = ([name, token, account = 'a']) => ({
+  kind: name === name.toLowerCase() ? 'lock' : 'election',
+  owner: name === '-' ? '' : `${name.toLowerCase()}/${token.repeat(16)}`,
+  token: Number(token),
+  lease: { account },
+})
+
 /** Each queue is a list such as `x1 y2`: the process and the token of each entry. A capital letter is an election. */
 it.each([
   ['a job that holds one lock and waits for another', ['x1 y3', 'y2'], [[2, 3]]],
@@ -63,12 +70,6 @@ it.each([
   ['unnamed owners', ['x1 -3', '-2'], []],
   ['equal names in different accounts', ['x1 y3', 'y2b'], []],
 ])('possible chains of %s', (_, queues, chains) => {
-  const entryOf = ([name, token, account = 'a']) => ({
-    kind: name === name.toLowerCase() ? 'lock' : 'election',
-    owner: name === '-' ? '' : `${name.toLowerCase()}/${token.repeat(16)}`,
-    token: Number(token),
-    lease: { account },
-  })
   const found = possibleChains(
     queues.map((queue) => queue.split(' ').map(entryOf)),
     ({ token }) => (token === 9 ? 9_999 : 10_000),

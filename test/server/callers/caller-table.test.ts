@@ -35,6 +35,8 @@ function rowAfter(during) {
   return list(table, 1_500)[0]
 }
 
+const during = (activity) => activity.onSubmit({ op: 'put', annotation: { client: 'author' } }, NO_LOCKS)
+
 describe('a caller', () => {
   it('is an account, a token, an address and a name, on any connection', () => {
     const table = new CallerTable()
@@ -63,7 +65,6 @@ describe('a caller', () => {
 
   it('is named after the author of its write, unless it has sent the header', () => {
     const table = new CallerTable()
-    const during = (activity) => activity.onSubmit({ op: 'put', annotation: { client: 'author' } }, NO_LOCKS)
     for (const name of [undefined, 'header']) request(table, senderOf({ name }), 0, { during })
     expect(list(table, 1).map(({ name }) => name)).toEqual(['author', 'header'])
   })
@@ -98,9 +99,11 @@ describe('a caller', () => {
   })
 })
 
-describe('a request', () => {
-  const refused = (reason) => ({ kind: 'result', result: { kind: 'refused', reason } })
+const refused = (reason) => ({ kind: 'result', result: { kind: 'refused', reason } })
 
+const resultsOf = (...kinds) => kinds.map((kind) => ({ kind }))
+
+describe('a request', () => {
   it.each([
     [{ kind: 'error', code: 'KEY_NOT_FOUND' }, 0],
     [{ kind: 'result', result: { kind: 'put' } }, 0],
@@ -128,7 +131,6 @@ describe('a request', () => {
 
   const [put, get] = [(key) => ({ op: 'put', key }), { op: 'get', key: 'read' }]
   const txn = { op: 'txn', success: [put('a'), put('b'), get], failure: [get, put('c')] }
-  const resultsOf = (...kinds) => kinds.map((kind) => ({ kind }))
 
   it.each([
     [put('k'), { kind: 'put' }, 'k'],
@@ -154,13 +156,14 @@ describe('a request', () => {
   })
 })
 
+function seriesAt(nowMs, events) {
+  const [table, sender] = [new CallerTable(), senderOf()]
+  for (const [atMs, code, durationMs, access] of events) request(table, sender, atMs, { code, durationMs, access })
+  return table.failures(nowMs)
+}
+
 describe('a series of failures', () => {
   /** Each event has its time, its error if any, its duration, and its access. */
-  function seriesAt(nowMs, events) {
-    const [table, sender] = [new CallerTable(), senderOf()]
-    for (const [atMs, code, durationMs, access] of events) request(table, sender, atMs, { code, durationMs, access })
-    return table.failures(nowMs)
-  }
 
   it.each([
     ['TIMEOUT', 749, 'short-timeout'],

@@ -1,0 +1,187 @@
+// `quorate clients`, `quorate locks` and `doctor` against real nodes with accounts, as an administrator and as an
+// account that may see only the status.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
+import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { Client } from '../../src/client/index.ts'
+import { directoryWith } from '../mapreduce/temp-directory.ts'
+import { bytes, Client as EtcdClient } from '../server/etcd/harness.ts'
+import { LOCAL, RealCluster, until } from '../support/real-cluster.ts'
+import { unpackRelease } from '../support/releases.ts'
+import { run } from './data-harness.ts'
+
+const ESCAPE = '\u001B[2J'
+let cluster
+const tokens = {}
+
+function clientOf(account, options = {}) {
+  const client = new Client({ endpoints: cluster.urls, token: tokens[account], timeoutMs: 60_000, ...options })
+  onTestFinished(() => client.close())
+  return client
+}
+
+async function quorate(account, ...args) {
+  const file = join(directoryWith(), 'token')
+  writeFileSync(file, tokens[account])
+  const result = await run([...args, '--endpoints', cluster.urls.join(), '--token-file', file, '--timeout', '60s'])
+  return { ...result, stdout: String(result.stdout) }
+}
+
+const json = async (...args) => JSON.parse((await quorate(...args, '--json')).stdout)
+const rowOf = async (name) => (await json('admin', 'clients')).clients.find((row) => row.name === name)
+
+async function send(node, method, path, headers) {
+  const response = await fetch(`${cluster.urls[node]}${path}`, {
+    method,
+    headers: { authorization: `Bearer ${tokens.shop}`, ...headers },
+  })
+  return { status: response.status, text: await response.text() }
+}
+
+beforeAll(async () => {
+  cluster = await RealCluster.start({ bin: LOCAL, flags: ['--trusted-proxies', '127.0.0.1'] })
+  await using anonymous = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })
+  tokens.admin = (await anonymous.auth.init()).token
+  await using admin = new Client({ endpoints: cluster.urls, token: tokens.admin, timeoutMs: 60_000 })
+  const roles = {
+    shop: { grants: [{ prefix: 'shop/', allow: ['read', 'write', 'lock'] }] },
+    ops: { cluster: ['status'], grants: [{ prefix: 'shop/open', allow: ['lock'] }] },
+  }
+  await admin.auth.change({ mode: 'enforce', roles, accounts: { shop: { roles: ['shop'] }, ops: { roles: ['ops'] } } })
+  for (const account of ['shop', 'ops']) tokens[account] = (await admin.auth.createToken(account)).token
+  const knowsOps = async (url) =>
+    (await fetch(`${url}/v1/status`, { headers: { authorization: `Bearer ${tokens.ops}` } })).ok
+  for (const url of cluster.urls) await until('the member knows the accounts', () => knowsOps(url))
+  return () => cluster.close()
+})
+
+it('adds up the requests of a caller behind a proxy at all members', async () => {
+  const headers = { 'quorate-client': 'proxied', 'x-forwarded-for': '203.0.113.7' }
+  const requests = [
+    [0, 'PUT', '/v1/kv/shop/first', {}, 201],
+    [1, 'GET', '/v1/kv/shop/missing', {}, 404],
+    [0, 'PUT', '/v1/kv/other', {}, 403],
+    [1, 'PUT', '/v1/kv/shop/last', {}, 201],
+    [2, 'PUT', '/v1/kv/shop/first', { 'if-none-match': '*' }, 412],
+    [2, 'GET', '/v1/kv/another', {}, 403],
+    [2, 'GET', '/readyz', {}, 200],
+  ]
+  for (const [node, method, path, more, status] of requests)
+    expect((await send(node, method, path, { ...headers, ...more })).status).toBe(status)
+  expect(await rowOf('proxied')).toMatchObject({
+    account: 'shop',
+    tokenId: expect.stringMatching(/^[\da-f]{16}$/),
+    address: '203.0.113.7',
+    nodes: ['n1', 'n2', 'n3'],
+    reads: 2,
+    writes: 4,
+    failures: 2,
+    lastWrite: { key: 'shop/last' },
+    lastFailure: { node: 'n3', code: 'PERMISSION_DENIED', detail: expect.stringContaining('another') },
+  })
+})
+
+it('counts each item of a batch, connections and watches, and lists the busiest caller first', async () => {
+  const client = clientOf('shop', { name: 'bätch', sessions: false })
+  const watch = client.watch({ key: 'shop/watched' })
+  const event = watch[Symbol.asyncIterator]().next()
+  event.catch(() => {})
+  await Promise.all(Array.from({ length: 300 }, (_, at) => client.put(`shop/${at}`, '')))
+  await Promise.allSettled(['shop/1', 'shop/none', 'denied/1', 'denied/2'].map((key) => client.get(key)))
+  await until('the watch is counted', async () => (await rowOf('bätch')).watches === 1)
+  const [first] = (await json('admin', 'clients')).clients
+  expect(first).toMatchObject({ name: 'bätch', failures: 2, lastWrite: { key: expect.stringMatching(/^shop\/\d+$/) } })
+  expect(first.writes).toBeGreaterThanOrEqual(300)
+  expect(first.connections).toBeGreaterThanOrEqual(2)
+  const { text } = await send(0, 'GET', '/v1/clients?limit=1', { authorization: `Bearer ${tokens.admin}` })
+  expect(JSON.parse(text)).toMatchObject({ clients: [{ name: 'bätch' }], missing: [], detailed: true })
+})
+
+it('counts the calls of the etcd API', async () => {
+  const etcd = new EtcdClient(cluster.urls[0], { token: tokens.shop, 'quorate-client': 'etcd' })
+  onTestFinished(() => etcd.close())
+  await etcd.call('KV/Put', { key: bytes('shop/etcd') })
+  await etcd.call('KV/Range', { key: bytes('shop/none') })
+  await expect(etcd.call('KV/Put', { key: bytes('shop/none'), ignore_value: true })).rejects.toThrow('key not found')
+  await expect(etcd.call('KV/Put', { key: bytes('other') })).rejects.toThrow('permission denied')
+  const watch = etcd.stream('Watch/Watch')
+  watch.result.catch(() => {})
+  watch.send({ create_request: { key: bytes('shop/etcd') } })
+  await watch.next()
+  expect(await rowOf('etcd')).toMatchObject({
+    account: 'shop',
+    connections: 1,
+    watches: 1,
+    reads: 2,
+    writes: 3,
+    failures: 1,
+    lastWrite: { key: 'shop/etcd' },
+    lastFailure: { code: 'PERMISSION_DENIED' },
+  })
+})
+
+it('shows keys, names and messages only to an administrator, as text, and never in a bundle', async () => {
+  const headers = { 'quorate-client': encodeURIComponent(`private-name${ESCAPE}`) }
+  await send(0, 'PUT', `/v1/kv/shop/private-key${encodeURIComponent(ESCAPE)}`, headers)
+  for (let at = 0; at < 5; at++) await send(0, 'GET', '/v1/kv/private-denied', headers)
+  const { tokenId } = await rowOf(`private-name${ESCAPE}`)
+  const [clients, doctor] = [await quorate('admin', 'clients'), await quorate('admin', 'doctor')]
+  for (const text of ['private-name', 'private-key', 'private-denied', tokenId]) expect(clients.stdout).toContain(text)
+  expect(doctor.stdout).toMatch(/5 requests of shop .*private-name.* were rejected\n.*private-denied/)
+  expect(clients.stdout + doctor.stdout).not.toContain(ESCAPE)
+
+  const bundle = join(directoryWith(), 'bundle.gz')
+  await quorate('admin', 'support', 'bundle', bundle)
+  const restricted = [['clients'], ['clients', '--json'], ['doctor', '--json']].map((args) => quorate('ops', ...args))
+  const outputs = (await Promise.all(restricted)).map(({ stdout }) => stdout)
+  for (const output of [...outputs, String(gunzipSync(readFileSync(bundle)))]) {
+    expect(output).toContain('PERMISSION_DENIED')
+    expect(output).not.toMatch(new RegExp(`private-|${tokenId}`))
+  }
+  expect(await quorate('shop', 'clients')).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringContaining('no permission'),
+  })
+})
+
+it('lists the locks that an account may use, and counts those who gave up', async () => {
+  const [holder, waiter] = [clientOf('shop'), clientOf('shop', { name: 'impatient' })]
+  const [open] = [await holder.lock('shop/open'), await holder.lock(`shop/closed${ESCAPE}`)]
+  open.signal.addEventListener('abort', () => {})
+  await expect(waiter.lock('shop/open', { waitMs: 0 })).rejects.toMatchObject({ code: 'LOCKED' })
+  expect(await rowOf('impatient')).toMatchObject({ failures: 0 })
+  await expect(waiter.lock('shop/open', { waitMs: 100 })).rejects.toMatchObject({ code: 'LOCKED' })
+  const gaveUp = { code: 'LOCKED', detail: expect.stringContaining('"shop/open"') }
+  expect(await until('it is counted', async () => (await rowOf('impatient')).lastFailure)).toMatchObject(gaveUp)
+
+  const waiting = clientOf('admin').lock('shop/open')
+  await until('it waits', async () => (await json('admin', 'locks')).locks[0].waiters[0]?.account === 'admin')
+  expect((await json('admin', 'locks')).locks).toMatchObject([{ account: 'shop', waiting: 1 }, { waiting: 0 }])
+  const { locks } = await json('ops', 'locks')
+  expect(locks).toMatchObject([{ name: 'shop/open', heldMs: expect.any(Number), waiters: [{}] }])
+  expect(JSON.stringify(locks)).not.toContain('account')
+  expect((await json('shop', 'locks')).locks[0].account).toBe('shop')
+
+  const { stdout } = await quorate('admin', 'locks')
+  expect(stdout).toMatch(/\(account admin\) has waited at least[^]*The holder is not stopped/)
+  expect(stdout).not.toContain(ESCAPE)
+  const [, lease] = /to release it: quorate lease revoke (\w+)/.exec(stdout)
+  expect((await quorate('admin', 'lease', 'revoke', lease)).exitCode).toBe(0)
+  await (await waiting).release()
+})
+
+const clients = (...urls) => run(['clients', '--endpoints', urls.join(), '--timeout', '60s'])
+
+it('names older and unreachable members as missing', async () => {
+  const mixed = await RealCluster.create({ bin: LOCAL })
+  onTestFinished(() => mixed.close())
+  const [n1, n2] = mixed.nodes
+  n2.bin = await unpackRelease('0.11.0', directoryWith())
+  await mixed.whole()
+  await mixed.nodes[2].stop()
+  const { stdout, exitCode } = await clients(n2.url, n1.url)
+  expect(String(stdout)).toMatch(/n2, which runs an older release\nmissing: callers of n3, which is unreachable\n$/)
+  expect(exitCode).toBe(0)
+  expect(await clients(n2.url)).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('upgraded member') })
+})
