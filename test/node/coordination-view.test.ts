@@ -10,9 +10,12 @@ const LEASES = ['', 'shop', 'mail'].map((account) => ({ id: `of ${account}`, acc
 const EVERYTHING = {
   lease: (id) => LEASES.find((lease) => lease.id === id),
   leases: (_after, _max, account) => LEASES.filter((lease) => account === undefined || lease.account === account),
-  heldLocks: (_after, _max, isWanted = (_name) => true) => NAMES.filter(isWanted),
+  heldLocks: (_after, _max, isWanted = (_name) => true) =>
+    NAMES.filter(isWanted).map((name) => ({ name, waiters: [] })),
   lock: (_kind, name) => name,
 }
+
+const namesOf = (locks) => locks.map(({ name }) => name)
 
 function viewOf(allow, seesAll) {
   const permissions = new PermissionSet([{ grants: [{ prefix: 'shop/', allow }], cluster: [] }])
@@ -35,7 +38,7 @@ describe.each(subsetsOf(['read', 'write', 'lock']).map((allow) => [allow]))('wit
   it('an account sees the locks that it may use', () => {
     const view = viewOf(allow, false)
     const visible = allow.includes('lock') ? ['shop/a'] : []
-    expect(view.heldLocks()).toEqual(visible)
+    expect(namesOf(view.heldLocks())).toEqual(visible)
     for (const name of NAMES)
       if (visible.includes(name)) expect(view.lock('lock', name)).toBe(name)
       else expect(() => view.lock('lock', name)).toThrow(DENIED)
@@ -43,6 +46,10 @@ describe.each(subsetsOf(['read', 'write', 'lock']).map((allow) => [allow]))('wit
 
   it('a client that may see everything does', () => {
     const view = viewOf(allow, true)
-    expect([LEASES.map(({ id }) => view.lease(id)), view.leases(), view.heldLocks()]).toEqual([LEASES, LEASES, NAMES])
+    expect([LEASES.map(({ id }) => view.lease(id)), view.leases(), namesOf(view.heldLocks())]).toEqual([
+      LEASES,
+      LEASES,
+      NAMES,
+    ])
   })
 })

@@ -113,8 +113,9 @@ describe('the list of locks', () => {
     const { app, node } = await openApp()
     const hold = async (kind: 'lock' | 'election', name: string) => {
       const holder = await enqueue(node, kind, name, 'me')
-      for (const waiter of ['you', 'them']) await enqueue(node, kind, name, waiter)
-      return { kind, name, holder, waiting: 2, remainingMs: 9_000 }
+      const waiters = []
+      for (const waiter of ['you', 'them']) waiters.push({ ...(await enqueue(node, kind, name, waiter)), waitedMs: 0 })
+      return { kind, name, holder, heldMs: 0, waiting: 2, waiters, remainingMs: 9_000 }
     }
     const ask = async (url: string) => (await app.server.inject(url)).json()
     const [first, second] = [await hold('lock', 'a/2'), await hold('election', 'a/1')]

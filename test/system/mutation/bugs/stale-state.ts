@@ -36,8 +36,8 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
     patches: [
       src(
         'node/services.ts',
-        'this.#authChanges = this.#view.auth.changes\n    this.onAuthChange()',
-        'this.#authChanges = this.#view.auth.changes',
+        'this.audit?.onRoles(this.#view.auth.roles)\n    this.onAuthChange()',
+        'this.audit?.onRoles(this.#view.auth.roles)',
       ),
     ],
     suites: ['test/node/received-state.test.ts'],
