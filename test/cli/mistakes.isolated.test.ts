@@ -153,7 +153,7 @@ describe('backup', () => {
 describe('if the output fails', () => {
   const full = { write: (_, done) => done(new Error('no space left')), on() {}, off() {} }
   const READS =
-    /^(?:get|log|diff|export|status|cluster|support|backup|\w+ (?:list|self|status|balance)|member add)\b|--dry-run/
+    /^(?:get|log|diff|export|status|cluster|clients|locks|support|backup|\w+ (?:list|self|status|balance)|member add)\b|--dry-run/
   // These print nothing, or do not use the client.
   const calls = callsWith((name) => name).filter(([words]) => !words.includes('--') && !words.includes('--check'))
 
