@@ -1,5 +1,6 @@
 // Errors that several services return, so that the same situation has the same code and message everywhere.
 import { type Outcome, QuorateError } from '../api/errors.ts'
+import { OUTDATED_TOKEN, type OutdatedToken } from '../api/outdated-token.ts'
 import { overloaded } from '../api/overload.ts'
 
 /** The reasons for which a node stops or does not start, as far as they decide what happens next. */
@@ -47,6 +48,11 @@ export const invalidToken = (): QuorateError =>
     'UNAUTHENTICATED',
     'The token is not valid: it may have expired or been revoked, or belong to another store or cluster. An administrator can create a new one with quorate auth token ACCOUNT.',
   )
+
+export const rejectedJwt = (why: string, details: Readonly<Record<string, string>> = {}): QuorateError =>
+  new QuorateError('UNAUTHENTICATED', `The JWT is not accepted: ${why}.`, { details })
+
+export const outdatedJwt = (reason: OutdatedToken): QuorateError => rejectedJwt(OUTDATED_TOKEN[reason], { reason })
 
 export const awaitingAdministrator = (): QuorateError =>
   new QuorateError('NOT_READY', 'The first administrator of this store is being created; retry shortly.')

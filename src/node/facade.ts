@@ -405,6 +405,8 @@ export interface CallingClient extends ClientIdentity {
   readonly claimedAccount: string
   /** Whether it may see what concerns other accounts. */
   readonly seesAll: boolean
+  /** Why its JWT is not accepted. Undefined if it is, or if the client has sent none. */
+  readonly jwtRejection?: QuorateError | undefined
 }
 
 export interface MissingPermission {
@@ -442,6 +444,8 @@ export interface SelfReport {
   readonly tokenId: string | null
   readonly roles: readonly string[]
   readonly grants?: readonly Grant[]
+  /** Why the JWT is not accepted. */
+  readonly reason?: string
 }
 
 /** Adds the methods that return stored values. Request handlers reach them only through the memory budget. */

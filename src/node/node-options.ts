@@ -3,6 +3,7 @@ import type { PreviousCopy } from '../api/json/purge.ts'
 import type { Prng } from '../lib/prng.ts'
 import type { RetentionLimits } from '../kv/index.ts'
 import type { Boot, RaftConfig } from '../raft/index.ts'
+import type { JwtLoginSource } from './jwt-port.ts'
 import { LIMITS } from './limits.ts'
 import type { RetentionOptions } from './driver/log-compaction.ts'
 import { ADAPTED_TIMEOUT_MS_MAX } from './driver/election-timeout.ts'
@@ -126,6 +127,8 @@ export interface NodePorts {
   readonly diskSpace: DiskSpace
   /** Undefined disables the audit log. */
   readonly audit?: AuditSink | undefined
+  /** Undefined if the node accepts no JWTs. */
+  readonly logins?: JwtLoginSource | undefined
   readonly logger: Logger
   /** Handles a request from another machine's supervisor. Undefined on a node that hosts no stores. */
   readonly onMachineRequest?: ((request: unknown) => Promise<unknown>) | undefined

@@ -5,7 +5,7 @@
 //
 // Reads are authorized before they start, and again when they complete, because the local state may have been behind.
 // A request that a possibly stale state denies is checked again once the state is current, so a new token works
-// immediately on every node.
+// immediately on every node. The first request with a JWT also waits for its verification.
 import type { Done } from './facade.ts'
 import type { ClusterRight } from '../api/auth.ts'
 import type {
@@ -132,6 +132,12 @@ export class RequestContext implements facade.NodeWithValues {
 
   write(command: ClientCommand, timeoutMs: number, callback: Done<CommandResult>): void {
     const done = this.#contained(callback)
+    const verifying = this.#client.verify()
+    if (verifying === undefined) this.#writeVerified(command, timeoutMs, done)
+    else void verifying.then(this.#contained(() => this.#writeVerified(command, timeoutMs, done)))
+  }
+
+  #writeVerified(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {
     if (this.#client.isFree && command.op !== 'auth')
       return this.#node.write(command, timeoutMs, done, this.#client.author())
     // If the response that created the first administrator was lost, the client retries without a token. Return the
@@ -140,7 +146,7 @@ export class RequestContext implements facade.NodeWithValues {
       this.#client.audit(['become the first administrator'], 'auth-exists')
       return done({ kind: 'refused', revision: this.#node.nodeInfo().revision, reason: 'auth-exists' })
     }
-    this.#admit(requiredPermissions(command), timeoutMs, (rejection) => {
+    this.#admitVerified(requiredPermissions(command), timeoutMs, (rejection) => {
       if (rejection !== undefined) return done(rejection)
       if (command.op === 'lease-keep-alive' || command.op === 'lease-claim')
         return this.#renew(command, timeoutMs, done)
@@ -186,7 +192,7 @@ export class RequestContext implements facade.NodeWithValues {
       this.#contained(done)(outcome)
     }
     const leave = this.#open.add({
-      rejection: () => this.#client.decide(required),
+      rejection: () => (this.#client.isVerifying ? undefined : this.#client.decide(required)),
       end: (error) => {
         waiting?.abandon()
         finish(error)
@@ -417,7 +423,10 @@ export class RequestContext implements facade.NodeWithValues {
    * leader, reports what is known locally.
    */
   async self(): Promise<facade.SelfReport> {
+    await this.#client.verify()
     if (this.#client.isUnknown) await this.#authorizeLinearizable([]).catch(() => {})
+    const rejection = this.#client.jwtRejection
+    if (rejection?.isRetryable === true) throw rejection
     return this.#client.report()
   }
 
@@ -437,14 +446,23 @@ export class RequestContext implements facade.NodeWithValues {
     const done = this.#contained(callback)
     const respond: Done<T> = (outcome, timing) =>
       this.#authorizeRead(outcome, required, options, (rejection) => done(rejection ?? outcome, timing))
-    if (this.#client.passes(required)) return start(respond)
-    this.#confirm('linearizable', required, options.timeoutMs, (rejection) =>
+    this.#admit(required, options.timeoutMs, (rejection) =>
       rejection === undefined ? start(respond) : done(rejection),
     )
   }
 
   /** Calls back immediately if the local state allows the request. Otherwise checks again once the state is current. */
   #admit(
+    required: readonly RequiredPermission[],
+    timeoutMs: number,
+    then: (rejection: QuorateError | undefined) => void,
+  ): void {
+    const verifying = this.#client.verify()
+    if (verifying === undefined) this.#admitVerified(required, timeoutMs, then)
+    else void verifying.then(this.#contained(() => this.#admitVerified(required, timeoutMs, then)))
+  }
+
+  #admitVerified(
     required: readonly RequiredPermission[],
     timeoutMs: number,
     then: (rejection: QuorateError | undefined) => void,
@@ -494,7 +512,8 @@ export class RequestContext implements facade.NodeWithValues {
   /**
    * Authorizes an administrative request against current state, because the leader executes it without checking again.
    */
-  #authorizeAdmin(): Promise<void> {
+  async #authorizeAdmin(): Promise<void> {
+    await this.#client.verify()
     return this.#client.isFree
       ? this.#admitted([onCluster('admin')])
       : this.#authorizeLinearizable([onCluster('admin')])

@@ -69,6 +69,7 @@ export class NodeServices implements DriverListener {
    */
   #compactRevision: Revision
   readonly audit: AuditLog | undefined
+  readonly logins: NodePorts['logins']
   readonly #firstAdministrator: FirstAdministrator | undefined
   readonly #idleSweepMs: number
   readonly #probes = new Period(PROBE_MS)
@@ -114,6 +115,7 @@ export class NodeServices implements DriverListener {
     if (adminTokenHash !== undefined)
       this.#firstAdministrator = new FirstAdministrator(adminTokenHash, options, ports, view)
     const { meta } = states.current
+    this.logins = ports.logins
     this.audit = ports.audit && new AuditLog(ports.audit, clock, meta.index)
     this.audit?.onRoles(view.auth.roles)
     this.#lockTimes = new LockTimes(meta)

@@ -52,6 +52,7 @@ export function describeSettings(
   { tls, backup, auditFile, peerSecretAlso, allowedOrigins = [], trustedProxies = [] }: NodeConfig,
   certificates: Certificates | undefined,
   backupKeyId: string | undefined,
+  jwtRules?: string,
 ): MemberDiagnostics['settings'] {
   const authorities = setText(certificates?.clientAuthorities.map(({ fingerprint256 }) => fingerprint256) ?? [])
   return {
@@ -59,6 +60,7 @@ export function describeSettings(
     'tls-client-ca':
       authorities === NONE ? NONE : `CAs ${createHash('sha256').update(authorities).digest('hex').slice(0, 8)}`,
     'tls-client-account': tls?.clientAccount ?? NONE,
+    'jwt-issuers-file': jwtRules === undefined ? NONE : `rules ${jwtRules}`,
     'other-peer-secret-file': peerSecretAlso === undefined ? NONE : 'set',
     'audit-file': auditFile === undefined ? NONE : 'set',
     'allowed-origins': setText(allowedOrigins),

@@ -3,6 +3,7 @@ import { systemClock } from '../system-clock.ts'
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import type { MemberFault } from '../api/json/diagnostics.ts'
 import type { BackupStatus } from '../api/json/status.ts'
+import { MAIN_STORE } from '../api/stores.ts'
 import type { StoreList } from '../api/json/stores.ts'
 import { randomBytes } from 'node:crypto'
 import { join, resolve } from 'node:path'
@@ -58,6 +59,7 @@ import { readSmallFile, replaceSmallFile } from '../storage/small-file.ts'
 import { eraseRetired } from '../storage/erase-retired.ts'
 import { openStateStorage, prepareLevelDb, openFileShare, staggeredBufferSize } from '../storage/state-db/index.ts'
 import { hasEntry, openRaftLog } from '../storage/wal/open-raft-log.ts'
+import type { JwtLogins } from './jwt/index.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from '../transport/no-peers.ts'
 import { TcpTransport } from '../transport/tcp-transport.ts'
@@ -92,7 +94,7 @@ export interface StartedNode extends Pick<RunningNode, 'failed' | 'close'> {
   readonly notify: (notice: NodeNotice) => void
 }
 
-/** `reload` reopens the audit file and reads the certificates. `shutdown` announces a shutdown to clients. */
+/** `reload` reopens the audit file, and reads the certificates and JWT issuers. `shutdown` announces a shutdown. */
 export type NodeNotice = 'reload' | 'shutdown'
 
 /** The node's part in a cluster with several stores. */
@@ -178,8 +180,11 @@ async function start(
   const prng = new Prng(randomBytes(16).toString('hex'))
   const audit = config.auditFile === undefined ? undefined : new AuditFile(config.auditFile, logger)
   if (audit !== undefined) closers.push(() => audit.close())
+  const logins = await jwtLoginsOf(config, directory, store?.name, logger)
+  closers.push(async () => logins?.issuers.close())
   const files = {
     audit,
+    logins,
     log,
     states,
     registry,
@@ -198,8 +203,8 @@ async function start(
   const own: OwnReports = {
     describe: () => ({
       name: config.name,
-      settings: describeSettings(config, certificates, scheduler?.keyId),
-      faults: [...node.faults(), ...(machineFaults?.() ?? [])],
+      settings: describeSettings(config, certificates, scheduler?.keyId, logins?.issuers.digest),
+      faults: [...node.faults(), ...(machineFaults?.() ?? []), ...(logins?.issuers.faults() ?? [])],
       failures: callers.failures(),
       warnings: warnings.list(),
     }),
@@ -251,7 +256,7 @@ async function start(
     httpAddress: store === undefined ? app && http?.addressOf(app) : config.listen,
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
     failed: node.failed.then(explain),
-    ...controlsOf({ app, certificates, scheduler, node, audit, directory, monitor }),
+    ...controlsOf({ app, certificates, logins, scheduler, node, audit, directory, monitor }),
   }
 }
 
@@ -276,6 +281,7 @@ function guardRestarts(
 interface Parts {
   readonly app: HttpApp | undefined
   readonly certificates: Certificates | undefined
+  readonly logins: JwtLogins | undefined
   readonly scheduler: BackupScheduler | undefined
   readonly node: QuorateNode
   readonly audit: AuditFile | undefined
@@ -288,15 +294,18 @@ const controlsOf = (parts: Parts): Pick<StartedNode, 'notify' | 'close'> => ({
   close: runOnce(() => closeAll(parts)),
 })
 
-function notify({ app, certificates, audit }: Parts, notice: NodeNotice): void {
+function notify({ app, certificates, logins, audit }: Parts, notice: NodeNotice): void {
   if (notice === 'shutdown') return app?.announceShutdown()
   audit?.reopen()
   certificates?.reload()
+  logins?.issuers.reload()
 }
 
-async function closeAll({ app, certificates, scheduler, node, audit, directory, monitor }: Parts): Promise<void> {
+async function closeAll(parts: Parts): Promise<void> {
+  const { app, certificates, logins, scheduler, node, audit, directory, monitor } = parts
   await app?.drain()
   certificates?.close()
+  await logins?.issuers.close()
   await scheduler?.close()
   try {
     await node.close()
@@ -335,6 +344,17 @@ const memberStoreOf = ({ updateMembers: remember, markRemoved }: DataDirectory):
   remember,
   markRemoved,
 })
+
+async function jwtLoginsOf(
+  { jwtIssuersFile: issuersFile }: NodeConfig,
+  { groupPath }: DataDirectory,
+  store: string | undefined,
+  logger: PinoLogger,
+): Promise<JwtLogins | undefined> {
+  if (issuersFile === undefined) return undefined
+  const { openJwtLogins } = await loadModule(import('./jwt/index.ts'))
+  return openJwtLogins({ issuersFile, savedKeysFile: join(groupPath, 'jwt-keys'), store: store ?? MAIN_STORE, logger })
+}
 
 /** Returns undefined if scheduled backups are not configured. */
 async function backupSchedulerOf(

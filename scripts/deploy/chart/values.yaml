@@ -62,6 +62,13 @@ accounts:
   # A Secret with the key admin-token.
   existingSecret: ''
 
+# Lets pods, CI jobs and people log in with a JWT. Running pods reload both values.
+jwt:
+  # The content of --jwt-issuers-file. With tokenFile: token and caFile: ca.crt, the pods read the API server's keys.
+  issuers: []
+  # The key sets and CAs that the issuers name, by file name.
+  files: {}
+
 # Scheduled backups go to a bucket or to a volume. Give each release its own destination.
 backup:
   # s3://BUCKET/PREFIX

@@ -132,4 +132,6 @@ export const AuthSelfAnswer = object({
   roles: list(authName),
   /** The grants of those roles. An administrator has one grant for all names. */
   grants: addedLater(list<Grant>(grant)),
+  /** Why the JWT of the request is not accepted. */
+  reason: optional(text),
 })

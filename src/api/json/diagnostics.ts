@@ -21,7 +21,7 @@ const expiringToken = object({
 /** A lasting failure of background work, which neither stops the member nor makes it unready. */
 export interface MemberFault extends Infer<typeof memberFault> {}
 const memberFault = object({
-  kind: extensible(oneOf('failing-purge', 'unreadable-store', 'damaged-state')),
+  kind: extensible(oneOf('failing-purge', 'unreadable-store', 'damaged-state', 'invalid-issuers', 'unreadable-keys')),
   reason: text,
 })
 

@@ -219,7 +219,7 @@ export const self = (io: DataIo, options: CommonOptions): Promise<void> =>
       throw new CommandFailure(
         'UNAUTHENTICATED',
         EXIT.notApplied,
-        invalidTokenText(options) ?? 'no token was given; set --token-file or QUORATE_TOKEN',
+        found.reason ?? invalidTokenText(options) ?? 'no token was given; set --token-file or QUORATE_TOKEN',
       )
     else if (found.mode === 'off') await write(io.stdout, 'authentication is off; no token is required\n')
     else await write(io.stdout, `${found.account}: ${found.roles.join(', ') || 'no role'}\n`)

@@ -4,7 +4,7 @@ import { isLoopback, parseAddress, type Address } from '../../server/config/addr
 import { shellQuote } from '../../platform/shell.ts'
 import { usageError } from '../shared/output.ts'
 import { parseUrl } from '../../lib/url.ts'
-import { isHttps, type MemberTls } from './member-tls.ts'
+import { isHttps, type MemberSecurity } from './member-security.ts'
 
 /** Placeholder for the address of the new machine if --host is not given. */
 export const UNKNOWN_HOST = 'HOST'
@@ -27,7 +27,11 @@ export interface JoinCommand {
 
 export const commandText = (words: readonly string[]): string => words.map(shellQuote).join(' ')
 
-export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMember, tls: MemberTls): JoinCommand {
+export function joinCommand(
+  cluster: ClusterStatus,
+  { name, host, lost }: NewMember,
+  security: MemberSecurity,
+): JoinCommand {
   const others = cluster.members.filter(({ id }) => id !== lost?.id)
   const isLocal = others.every((member) => isLoopback(peerOf(member).host))
   if (isLocal && host !== undefined && !isLoopback(host))
@@ -48,22 +52,23 @@ export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMem
     listen.peer,
     '--join',
     others.map(({ peer }) => peer).join(','),
-    ...(tls.hasCertificate ? tlsFlags(tls, isLocal ? './data/tls' : '/etc/quorate/tls') : []),
+    ...(security.hasCertificate ? tlsFlags(security, isLocal ? './data/tls' : '/etc/quorate/tls') : []),
+    ...(security.acceptsJwts ? ['--jwt-issuers-file', `${isLocal ? '.' : '/etc/quorate'}/jwt-issuers.json`] : []),
     ...(others.some(({ url }) => isHttps(url)) ? ['--advertise', `https://${listen.http}`] : []),
   ]
   return {
     isLocal,
-    assumesTls: tls.hasCertificate && tls.isAssumed,
+    assumesTls: security.hasCertificate && security.isAssumed,
     words: isLocal ? words : [...words, '--peer-secret-file', '/etc/quorate/peer-secret'],
   }
 }
 
-const tlsFlags = (tls: MemberTls, directory: string): readonly string[] =>
+const tlsFlags = (security: MemberSecurity, directory: string): readonly string[] =>
   [
     ['--tls-cert', `${directory}/cert.pem`, '--tls-key', `${directory}/key.pem`],
-    tls.isRequired ? ['--tls', 'require'] : [],
-    tls.hasClientCa ? ['--tls-client-ca', `${directory}/client-ca.pem`] : [],
-    tls.logsInByCertificate ? ['--tls-client-account', 'common-name'] : [],
+    security.isRequired ? ['--tls', 'require'] : [],
+    security.hasClientCa ? ['--tls-client-ca', `${directory}/client-ca.pem`] : [],
+    security.logsInByCertificate ? ['--tls-client-account', 'common-name'] : [],
   ].flat()
 
 interface Addresses {

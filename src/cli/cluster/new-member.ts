@@ -5,7 +5,7 @@ import type { ClusterStatus, MemberStatus, StoreStatus } from '../../client/inde
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { commandText, joinCommand, UNKNOWN_HOST, type JoinCommand, type NewMember } from './join-command.ts'
-import { memberTls } from './member-tls.ts'
+import { memberSecurity } from './member-security.ts'
 import { toleranceText } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
@@ -38,7 +38,11 @@ export const add = (io: DataIo, name: string, options: NewMemberOptions): Promis
       throw notApplied('CONFLICT', `${name} is already a member. If it is lost, run: quorate member replace ${name}`)
     const { host } = options
     if (!isMember) {
-      const command = joinCommand(cluster, { name, host, lost: undefined }, await memberTls(context, options, cluster))
+      const command = joinCommand(
+        cluster,
+        { name, host, lost: undefined },
+        await memberSecurity(context, options, cluster),
+      )
       await print(context, command, { name, host }, options)
     }
     return options.wait === true ? waitFor(context, { name, lostId: undefined }, options) : EXIT.ok
@@ -52,14 +56,14 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
     const before = await client.cluster({ signal })
     // This status may still show the lost member as reachable.
     const survivors = before.members.filter((member) => member.name !== lostName)
-    const tls = await memberTls(context, options, { ...before, members: survivors })
-    joinCommand(before, { name, host, lost: undefined }, tls) // Validate --host first.
+    const security = await memberSecurity(context, options, { ...before, members: survivors })
+    joinCommand(before, { name, host, lost: undefined }, security) // Validate --host first.
     await recorded(io, client.replaceMember(lostName, { by: name, signal }))
     // Fetch the status again: the leader has just probed the members, and the earlier status may predate the failure.
     const cluster = await client.cluster({ signal })
     // A reachable member with this name is the replacement, not the lost member.
     const lost = cluster.members.find((member) => member.name === lostName && member.reachable !== true)
-    const command = joinCommand(cluster, { name, host, lost }, tls)
+    const command = joinCommand(cluster, { name, host, lost }, security)
     const isRunning = cluster.members.some((member) => member.name === name && member.reachable === true)
     if (!isRunning) await print(context, command, { name, host }, options)
     else if (options.json === true) await writeJson(io, { name, command: null })

@@ -22,6 +22,7 @@ import { readiness } from './checks/readiness.ts'
 import { reachability, withoutAnyNode } from './checks/reachability.ts'
 import { divergence } from './checks/divergence.ts'
 import { retention } from './checks/retention.ts'
+import { jwtSupport } from './checks/jwt-support.ts'
 import { settings } from './checks/settings.ts'
 import { slowness } from './checks/slowness.ts'
 import { stores } from './checks/stores.ts'
@@ -38,6 +39,7 @@ const CHECKS: readonly DoctorCheck[] = [
   voterChange,
   members,
   versions,
+  jwtSupport,
   settings,
   divergence,
   faults,

@@ -35,7 +35,7 @@ export function registerServe(program: Command): void {
   const command = program
     .command('serve')
     .summary('run one node')
-    .description('Runs one node of a cluster until SIGTERM or Ctrl-C. SIGHUP reloads certificates and the audit file.')
+    .description('Runs one node until SIGTERM or Ctrl-C. SIGHUP reloads certificates, JWT issuers and the audit file.')
     .addHelpText('after', HELP)
   command.addOption(
     new Option('--config <FILE>', 'JSON file with any of these settings (QUORATE_CONFIG)').helpGroup('Common options:'),

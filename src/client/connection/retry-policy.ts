@@ -12,10 +12,10 @@ import type { TransportFailure } from './transport.ts'
 export type RequestKind = 'read' | 'write' | 'admin' | 'repeatable'
 
 /**
- * The cause of a failed attempt: a transport failure, a timeout, a server error code, or a code that this release does
- * not recognize.
+ * The cause of a failed attempt: a transport failure, a timeout, a token file that has not been renewed yet, a server
+ * error code, or a code that this release does not recognize.
  */
-export type FailureKind = TransportFailure | 'timeout' | 'unknown-code' | ErrorCode
+export type FailureKind = TransportFailure | 'timeout' | 'outdated-token' | 'unknown-code' | ErrorCode
 
 /**
  * - `elsewhere`: retry immediately at an untried endpoint, or after a backoff if there is none.
@@ -55,6 +55,9 @@ const RETRY_TABLE: Readonly<Record<FailureKind, Row>> = {
   LEADERSHIP_LOST: ['later', 'later', 'later'],
   CHANGE_IN_PROGRESS: ['later', 'later', 'later'],
   STATES_DIFFER: ['later', 'later', 'later'],
+
+  // The token file will get a new JWT.
+  'outdated-token': ['later', 'later', 'later'],
 
   // A retry would get the same response, or the code is unknown to this release.
   'unknown-code': FAIL,

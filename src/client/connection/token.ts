@@ -1,11 +1,14 @@
 // Adds the bearer token to requests. A token file is reloaded periodically, and immediately when a node rejects the
-// token, so that the token can be rotated without a restart.
+// token, so that the token can be rotated without a restart. If the file still has an outdated JWT, its successor is
+// late, which counts as an outage.
 import { resolve } from 'node:path'
+import { isOutdatedToken, OUTDATED_TOKEN } from '../../api/outdated-token.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { decodeSecretText } from '../../lib/file-text.ts'
 import { readSecretFileSync } from '../../secret-files.ts'
 import { argumentError } from '../errors/client-error.ts'
 import type { ClientOptions } from '../options/options.ts'
+import { header, ResponseError } from './responses.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
 
 const READ_MS = 1_000
@@ -20,6 +23,8 @@ export function withToken(transport: Transport, { token, tokenFile }: ClientOpti
 }
 
 interface TokenSource {
+  /** Set if the token can be replaced. */
+  readonly path?: string
   current(): string
   /** Reloads the token immediately. */
   latest(): string
@@ -54,21 +59,40 @@ class AuthorizedTransport implements Transport {
    * Retries once if the token was rejected and a newer one is available. This is safe, because a 401 has no side
    * effects.
    */
-  async #authorized<T extends { readonly status: number }>(
+  async #authorized<T extends TransportResponse | TransportStream>(
     request: TransportRequest,
     send: (complete: TransportRequest) => Promise<T>,
     drop: (rejected: T) => void = () => {},
   ): Promise<T> {
     if (request.isAnonymous === true) return send(request)
     const token = this.#source.current()
-    const response = await send(withHeader(request, token))
+    let response = await send(withHeader(request, token))
     if (response.status !== 401 || request.cancellation.isCancelled) return response
     // Another request may have loaded a newer token while this one was in flight.
     const latest = this.#source.latest()
-    if (latest === token) return response
+    if (latest !== token) {
+      drop(response)
+      response = await send(withHeader(request, latest))
+    }
+    const late = lateToken(response, this.#source)
+    if (late === undefined) return response
     drop(response)
-    return send(withHeader(request, latest))
+    throw late
   }
+}
+
+function lateToken(response: TransportResponse | TransportStream, { path }: TokenSource): ResponseError | undefined {
+  const reason = /\breason="([^"]*)"/.exec(header(response, 'www-authenticate') ?? '')?.[1]
+  if (path === undefined || !isOutdatedToken(reason)) return undefined
+  return new ResponseError({
+    kind: 'outdated-token',
+    code: 'UNAUTHENTICATED',
+    outcome: 'not-applied',
+    retryable: true,
+    message: `the JWT in ${path} is not accepted: ${OUTDATED_TOKEN[reason]}, and the file has no newer one yet`,
+    status: response.status,
+    details: { reason },
+  })
 }
 
 const withHeader = (request: TransportRequest, token: string): TransportRequest => ({
@@ -77,14 +101,14 @@ const withHeader = (request: TransportRequest, token: string): TransportRequest 
 })
 
 class TokenFile implements TokenSource {
-  readonly #path: string
+  readonly path: string
   #token: string
   #readAtMs = performance.now()
 
   constructor(path: string) {
     this.#token = readToken(path)
     // The application may change its working directory before a reload.
-    this.#path = resolve(path)
+    this.path = resolve(path)
   }
 
   current(): string {
@@ -94,7 +118,7 @@ class TokenFile implements TokenSource {
   latest(): string {
     this.#readAtMs = performance.now()
     try {
-      this.#token = readToken(this.#path)
+      this.#token = readToken(this.path)
     } catch {
       // The file is being replaced. Keep using the previous token.
     }

@@ -434,7 +434,12 @@ const recordsOf = (states: ReadonlyMap<SettingDefinition, State>, revision: numb
 
 /** A gateway's own rejection counts as an outage elsewhere, because it does not come from a node. */
 const isDenial = (error: unknown): boolean =>
-  error instanceof ClientError && [401, 403].includes(error.status ?? 0) && !isRejectedByOtherStore(error)
+  error instanceof ClientError &&
+  [401, 403].includes(error.status ?? 0) &&
+  !isRejectedByOtherStore(error) &&
+  !isOutdatedFile(error)
+
+const isOutdatedFile = ({ code, retryable }: ClientError): boolean => code === 'UNAUTHENTICATED' && retryable
 
 /** The value stays in use, so this is not a problem for `onProblem`, which may exit. */
 function warnIfRounded({ keys }: SettingDefinition, stored: StoredSetting | undefined, found: ParsedSetting): void {

@@ -8,6 +8,7 @@ import { rangeOfKey } from '../../api/ranges.ts'
 import { accountOf } from '../../api/auth-stamp.ts'
 import type { AppliedEntry } from '../driver/applier.ts'
 import type { AuditSink, Clock } from '../ports.ts'
+import type { JwtIdentity } from '../jwt-port.ts'
 import { describePermission, describeRange } from './describe-permission.ts'
 
 /**
@@ -17,8 +18,8 @@ import { describePermission, describeRange } from './describe-permission.ts'
 const DENIED_MAX = 100
 const SECOND_MS = 1_000
 
-/** Identifies a denied caller. `token` is the token id, even if the token is invalid. */
-export interface DeniedCaller {
+/** `token` is the token id, even if the token is invalid. */
+export interface AuditedCaller {
   readonly account: string
   readonly token: string | undefined
   readonly address: string | undefined
@@ -86,7 +87,12 @@ export class AuditLog {
     this.#index = index
   }
 
-  onDenied(who: DeniedCaller, on: readonly string[], outcome: string): void {
+  /** Links a JWT's ID to its bearer, because several identities may share an account. */
+  onLogin(who: AuditedCaller, identity: JwtIdentity): void {
+    this.#sink.write({ ...who, op: 'login', ...identity, outcome: 'done' })
+  }
+
+  onDenied(who: AuditedCaller, on: readonly string[], outcome: string): void {
     this.#endSecond()
     if (this.#denied++ < DENIED_MAX) this.#sink.write({ ...who, op: 'request', on, outcome })
   }

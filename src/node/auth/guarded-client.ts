@@ -6,10 +6,11 @@ import { QuorateError } from '../../api/errors.ts'
 import type { PermissionSet } from '../../api/permission-set.ts'
 import { requiredPermissions, type RequiredPermission } from '../../api/required-permissions.ts'
 import type { Caller, TokenCredentials, SelfReport } from '../facade.ts'
-import { awaitingAdministrator, invalidToken, unauthenticated } from '../errors.ts'
+import { awaitingAdministrator, invalidToken, rejectedJwt, unauthenticated } from '../errors.ts'
 import type { WriteAuthor } from '../writes/pending-write.ts'
 import type { AuthState } from '../../kv/index.ts'
-import type { AuditLog } from './audit.ts'
+import type { JwtLogin, JwtLoginSource } from '../jwt-port.ts'
+import type { AuditedCaller, AuditLog } from './audit.ts'
 import { describePermission } from './describe-permission.ts'
 import type { MissingPermissions } from './missing-permissions.ts'
 import { unmapped } from '../../lib/dual-stack.ts'
@@ -22,6 +23,7 @@ export interface AuthContext {
   /** The cluster time against which token expiry is checked. */
   readonly timeMs: number
   readonly audit: AuditLog | undefined
+  readonly logins?: JwtLoginSource | undefined
 }
 
 /** A token, or the common name of a verified client certificate. */
@@ -32,6 +34,7 @@ export class GuardedClient {
   readonly #credentials: ClientCredentials | undefined
   readonly #caller: Caller | undefined
   readonly #missing: MissingPermissions
+  readonly #jwt: JwtLogin | undefined
   /** The missing permissions that have already been counted for this request in permissive mode. */
   #counted: Set<string> | undefined
   /** The account that the last check saw. Time advances, so `account` may be empty immediately afterwards. */
@@ -48,6 +51,7 @@ export class GuardedClient {
     this.#credentials = credentials
     this.#caller = caller
     this.#missing = missing
+    this.#jwt = credentials !== undefined && 'hash' in credentials ? context.logins?.loginOf(credentials) : undefined
   }
 
   /** Empty unless the client has a valid token or a certificate that names an account. */
@@ -57,7 +61,7 @@ export class GuardedClient {
       return this.#context.auth.accounts.has(this.#credentials.commonName) ? this.#credentials.commonName : ''
     const { tokenId, hash } = this.#credentials
     const token = this.#context.auth.tokens.get(tokenId)
-    if (token?.hash !== hash) return ''
+    if (token?.hash !== hash) return this.#jwt?.rejection === undefined ? this.#jwtAccount : ''
     return token.expiresAtMs !== 0 && this.#context.timeMs >= token.expiresAtMs ? '' : token.account
   }
 
@@ -65,7 +69,34 @@ export class GuardedClient {
   get claimedAccount(): string {
     if (this.#credentials === undefined || 'commonName' in this.#credentials) return this.account
     const token = this.#context.auth.tokens.get(this.#credentials.tokenId)
-    return token?.hash === this.#credentials.hash ? token.account : ''
+    return token?.hash === this.#credentials.hash ? token.account : this.#jwtAccount
+  }
+
+  get #jwtAccount(): string {
+    const account = this.#jwt?.account
+    return account !== undefined && this.#context.auth.accounts.has(account) ? account : ''
+  }
+
+  /** A stored token takes precedence, even if it has the form of a JWT. */
+  get #login(): JwtLogin | undefined {
+    if (this.#jwt === undefined) return undefined
+    const { tokenId, hash } = this.#credentials as TokenCredentials
+    return this.#context.auth.tokens.get(tokenId)?.hash === hash ? undefined : this.#jwt
+  }
+
+  /** Returns a promise if the client's JWT has to be verified first. Until then, it would count as anonymous. */
+  verify(): Promise<void> | undefined {
+    return this.#login?.verify()
+  }
+
+  get isVerifying(): boolean {
+    return this.#jwt?.isVerifying === true
+  }
+
+  get jwtRejection(): QuorateError | undefined {
+    const login = this.#login
+    if (login === undefined || this.account !== '') return undefined
+    return login.rejection ?? rejectedJwt(`its account ${login.account} does not exist`)
   }
 
   get address(): string | undefined {
@@ -112,7 +143,8 @@ export class GuardedClient {
     const grants = this.isAdmin
       ? [{ prefix: '', allow: RIGHTS }]
       : names.flatMap((name) => roles.get(name)?.grants ?? [])
-    return { mode, account, tokenId, roles: names, grants }
+    const reason = this.jwtRejection?.message
+    return { mode, account, tokenId, roles: names, grants, ...(reason !== undefined && { reason }) }
   }
 
   /** What the account's roles allow, whether or not that is enforced. */
@@ -159,7 +191,11 @@ export class GuardedClient {
 
   /** `on` describes what was denied. */
   audit(on: readonly string[], outcome: string): void {
-    this.#context.audit?.onDenied({ account: this.account, token: this.#tokenId, address: this.address }, on, outcome)
+    this.#context.audit?.onDenied(this.#audited, on, outcome)
+  }
+
+  get #audited(): AuditedCaller {
+    return { account: this.account, token: this.#tokenId, address: this.address }
   }
 
   /** Returns an error for the first missing permission. If `required` is empty, any valid account is allowed. */
@@ -171,8 +207,10 @@ export class GuardedClient {
     const isOpen = auth.mode !== 'enforce' && (!this.hasAccounts || required.every(({ kind }) => kind !== 'accounts'))
     const { account } = this
     this.#checkedAccount = account
+    const identity = account === '' ? undefined : this.#jwt?.takeIdentity()
+    if (identity !== undefined) this.#context.audit?.onLogin(this.#audited, identity)
     if (isOpen) return undefined
-    if (account === '') return this.#tokenId === undefined ? unauthenticated() : invalidToken()
+    if (account === '') return this.#tokenId === undefined ? unauthenticated() : (this.jwtRejection ?? invalidToken())
     const permissions = auth.permissionsOf(account)
     const missing = required.find((permission) => !permissions.allows(permission))
     return missing && denied(account, missing)

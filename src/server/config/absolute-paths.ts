@@ -19,11 +19,12 @@ export function realPath(path: string): string {
 
 /** Resolves every path that a node uses after its start. */
 export function withAbsolutePaths(config: NodeConfig): NodeConfig {
-  const { dataDir, auditFile, tls, backup } = config
+  const { dataDir, auditFile, jwtIssuersFile, tls, backup } = config
   return {
     ...config,
     dataDir: realPath(dataDir),
     auditFile: auditFile && resolve(auditFile),
+    jwtIssuersFile: jwtIssuersFile && ofSecret(jwtIssuersFile),
     tls: tls && {
       ...tls,
       certFile: ofSecret(tls.certFile),

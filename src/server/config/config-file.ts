@@ -2,7 +2,7 @@
 import { messageOf } from '../../lib/errors.ts'
 import { countMembers, scanJson } from '../../lib/json-members.ts'
 import { isEvidentPath, readSecretFileSync } from '../../secret-files.ts'
-import { decodeFileText, FileTextError } from '../../lib/file-text.ts'
+import { readJsonFile } from './json-file.ts'
 import { SETTING_NAMES, type ConfigInput } from './settings.ts'
 import { pathOf } from './raw-values.ts'
 
@@ -23,33 +23,16 @@ export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefi
   const path = pathOf(typed)
   const source = `${flag === undefined ? 'QUORATE_CONFIG' : '--config'}${isEvidentPath(path) ? `: ${path}` : ''}`
   const invalid = (reason: string): ConfigFile => ({ path, settings: {}, problem: `${source} ${reason}`, warnings: [] })
-  let text = ''
-  let document: unknown
+  let file: ReturnType<typeof readJsonFile>
   try {
-    text = decodeFileText(readSecretFileSync(path))
-    document = JSON.parse(text)
+    file = readJsonFile(() => readSecretFileSync(path))
   } catch (error) {
-    if (error instanceof FileTextError) return invalid(error.message)
-    return invalid(`cannot be read as JSON: ${reasonOf(error, text)}`)
+    return invalid(messageOf(error))
   }
+  const { text, document } = file
   if (typeof document !== 'object' || document === null || Array.isArray(document))
     return invalid('must be a JSON object, such as {"name": "n1"}')
   return { path, settings: document as Record<string, unknown>, warnings: duplicateWarnings(path, text, document) }
-}
-
-/** For an unexpected token, V8 gives no position, but quotes the text from 10 characters before it. */
-const EXCERPT = /^(?:Unexpected token '(.+?)', )?(\.\.\.)?"(.*)"(?:\.\.\.)? is not valid JSON$/s
-const EXCERPT_LEAD = 10
-
-/** Returns the parser's message with a line number, and without its excerpt, which could be part of a secret. */
-function reasonOf(error: unknown, text: string): string {
-  const reason = messageOf(error)
-  const lineAt = (position: number): string => `(line ${text.slice(0, position).split(/\r\n|\r|\n/).length})`
-  const [, token = '', isCut, excerpt] = EXCERPT.exec(reason) ?? []
-  if (excerpt !== undefined)
-    return `Unexpected token ${lineAt(text.indexOf(excerpt) + (isCut ? EXCERPT_LEAD : excerpt.indexOf(token)))}`
-  const position = / at position (\d+)$/.exec(reason)?.[1]
-  return position === undefined ? reason : `${reason} ${lineAt(Number(position))}`
 }
 
 /** Warns about duplicate settings, because JSON.parse silently keeps the last one. */

@@ -14,8 +14,11 @@ import {
   type InitialMember,
   type Subnet,
 } from './addresses.ts'
+import { messageOf } from '../../lib/errors.ts'
 import { ConfigError } from './config-error.ts'
 import { readAdminToken } from './admin-token.ts'
+import { parseJwtIssuers } from './jwt-issuers.ts'
+import { readSecretFileSync } from '../../secret-files.ts'
 import { readPeerSecrets } from './peer-secret.ts'
 import type { ConfigInput, SettingName } from './settings.ts'
 import { readSettings, type MergedSettings } from './sources.ts'
@@ -86,6 +89,8 @@ export interface NodeConfig {
   readonly auditFile?: string | undefined
   /** The proxies whose X-Forwarded-For header is accepted. */
   readonly trustedProxies?: readonly Subnet[] | undefined
+  /** The path of the file that lists the issuers whose JWTs are accepted. */
+  readonly jwtIssuersFile?: string | undefined
   /** Hash of the initial admin token. */
   readonly adminTokenHash?: string | undefined
   /** Undefined if clients use plain HTTP. */
@@ -319,10 +324,21 @@ class Checks {
     )
   }
 
-  security(): Pick<NodeConfig, 'tls' | 'auditFile' | 'adminTokenHash' | 'trustedProxies'> {
+  security(): Pick<NodeConfig, 'tls' | 'auditFile' | 'adminTokenHash' | 'trustedProxies' | 'jwtIssuersFile'> {
     const auditFile = this.#settings.values['audit-file']
     const trustedProxies = this.parsed('trusted-proxies', parseSubnets)
-    return { tls: this.tls(), auditFile, trustedProxies, adminTokenHash: this.adminTokenHash() }
+    const jwtIssuersFile = this.jwtIssuersFile()
+    return { tls: this.tls(), auditFile, trustedProxies, adminTokenHash: this.adminTokenHash(), jwtIssuersFile }
+  }
+
+  jwtIssuersFile(): string | undefined {
+    const path = this.#settings.values['jwt-issuers-file']
+    try {
+      if (path !== undefined) parseJwtIssuers(path, () => readSecretFileSync(path))
+    } catch (error) {
+      this.problem(messageOf(error))
+    }
+    return path
   }
 
   adminTokenHash(): string | undefined {

@@ -18,7 +18,7 @@ const TOPICS: readonly (readonly [NonNullable<MemberWarning['topic']>, RegExp])[
   ['certificate', /; renew it$/],
   ['disk-space', /^free disk space is below/],
   ['divergence', /^The states? of /],
-  ['fault', /^erasing purged values failed|the files of the state/],
+  ['fault', /^erasing purged values failed|the files of the state|^(?:cannot read the keys of|ignoring) the JWT/],
   ['backup-conflict', /^scheduled backups have stopped/],
   ['slowness', /^this node is stalled|^(?:the disk of this node|apply on this node|replication to \S+) is slow/],
 ]

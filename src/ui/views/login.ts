@@ -7,17 +7,24 @@ import { navigate, route } from '../components/router.ts'
 import { readScopes, readSelf } from '../api-client/account.ts'
 import { isLoginNeeded, token } from '../api-client/request.ts'
 
-/** Returns the account that the token belongs to, or an empty string if the token is invalid. */
-const readAccount = async (): Promise<string> => (await readSelf()).account
+const INVALID = 'This token is not valid. It may have expired or been revoked.'
 
 export function Login() {
   const [typed, setTyped] = useState('')
   const [failure, setFailure] = useState('')
+  useEffect(() => {
+    // The saved token, or one that a proxy adds, may be a JWT.
+    readSelf().then(
+      ({ reason = '' }) => setFailure(reason),
+      (error: unknown) => setFailure(messageOf(error)),
+    )
+  }, [])
   const logIn = async (event: Event): Promise<void> => {
     event.preventDefault()
     token.set(typed.trim())
     try {
-      if ((await readAccount()) === '') throw new Error('This token is not valid. It may have expired or been revoked.')
+      const { account, reason = INVALID } = await readSelf()
+      if (account === '') throw new Error(reason)
       isLoginNeeded.set(false)
     } catch (error) {
       token.set('')
@@ -69,17 +76,16 @@ function logOut(): void {
   location.reload()
 }
 
-/** The logout button. Renders nothing if there is no token. */
+/** The logout button, or only the account if a proxy or a certificate has logged the user in. */
 export function Account() {
   const current = useObservable(token)
   const [name, setName] = useState('')
   useEffect(() => {
-    if (current === '') return
-    readAccount()
-      .then(setName)
+    readSelf()
+      .then(({ account }) => setName(account))
       .catch(() => setName(''))
   }, [current])
-  if (current === '') return null
+  if (current === '') return name === '' ? null : html`<span class="account" title="Your account">${name}</span>`
   return html`<button class="quiet" type="button" title="Forget the token" onClick=${logOut}>
     ${name === '' ? 'Log out' : html`<span>${name}:</span> log out`}
   </button>`

@@ -57,7 +57,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['admission', 'backlog-timer.ts', 'configuration.ts', 'request-timing.ts'],
     ['state-ports.ts'],
     ['limits.ts', 'ports.ts', 'facade.ts', 'errors.ts', 'configuration-codec.ts'],
-    ['driver'],
+    ['driver', 'jwt-port.ts'],
     ['node-options.ts', 'rewrite-room.ts'],
     ['writes', 'status.ts'],
     ['reads', 'time', 'members', 'auth'],

@@ -1,5 +1,6 @@
 {{- include "quorate.validate" . }}
 {{- $name := include "quorate.name" . }}
+{{- $issuers := (.Values.jwt).issuers }}
 {{- $url := printf "%s://$(QUORATE_NAME).%s:7700" (include "quorate.scheme" .) (include "quorate.domain" .) -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -111,6 +112,10 @@ spec:
             - name: QUORATE_TOKEN_FILE
               value: /accounts/admin-token
             {{- end }}
+            {{- if $issuers }}
+            - name: QUORATE_JWT_ISSUERS_FILE
+              value: /jwt/issuers.json
+            {{- end }}
             {{- if or .Values.backup.bucket .Values.backup.existingClaim }}
             - name: QUORATE_BACKUP_TO
               value: {{ .Values.backup.bucket | default "/backups" | quote }}
@@ -164,6 +169,10 @@ spec:
             - name: accounts
               mountPath: /accounts
             {{- end }}
+            {{- if $issuers }}
+            - name: jwt
+              mountPath: /jwt
+            {{- end }}
             {{- if .Values.backup.existingClaim }}
             - name: backups
               mountPath: /backups
@@ -193,6 +202,22 @@ spec:
             items:
               - key: admin-token
                 path: admin-token
+        {{- end }}
+        {{- if $issuers }}
+        - name: jwt
+          projected:
+            sources:
+              - configMap:
+                  name: {{ $name }}-jwt
+              {{- $tokenFiles := list }}
+              {{- range $issuers }}{{ $tokenFiles = append $tokenFiles .tokenFile }}{{ end }}
+              {{- if has "token" $tokenFiles }}
+              # The API server shows its keys only to service accounts.
+              - serviceAccountToken:
+                  path: token
+              - configMap:
+                  name: kube-root-ca.crt
+              {{- end }}
         {{- end }}
         {{- with .Values.backup.existingClaim }}
         - name: backups

@@ -25,6 +25,18 @@ function findingOf(name: string, { kind, reason }: MemberFault): Finding {
         reason,
         `do not restart ${name}: it rewrites its files automatically, which needs free disk space for a second state. If that keeps failing, save the keys with quorate export --output FILE. Then import them into a new cluster, or, if this one has other healthy voters, run quorate member distrust ${name}`,
       )
+    case 'invalid-issuers':
+      return problem(
+        `${name} ignores its JWT issuers file, so it keeps its previous rules and would not restart`,
+        reason,
+        'correct the file; the member reads it again within 10 seconds',
+      )
+    case 'unreadable-keys':
+      return problem(
+        `${name} cannot read the keys of a JWT issuer, so it accepts only those that it already has`,
+        reason,
+        'check the issuer, and its keys, caFile and tokenFile in --jwt-issuers-file; the member keeps retrying',
+      )
     default:
       return problem(`${name} reports the fault ${String(kind)}`, reason, 'check the log of this node')
   }

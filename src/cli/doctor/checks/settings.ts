@@ -5,10 +5,13 @@ import { memberDiagnosticsOf, note, type DoctorCheck } from '../check.ts'
 const IMPACTS: Readonly<Record<string, string>> = {
   tls: 'a member that does not require TLS serves all data over plain HTTP',
   'tls-client-ca': 'some members accept clients that others reject',
+  'jwt-issuers-file': 'some members accept JWTs that others reject, or map them to other accounts',
   'audit-file': 'a member without it writes no audit trail',
   'backup-to': 'the destination of the backups depends on which members are running',
   'backup-key-file': 'any member may write the backups, and encrypts them only with its own key, if it has one',
 }
+
+const RESTART = 'correct the setting and restart those members one at a time'
 
 export const settings: DoctorCheck = ({ answering }) => {
   const members = memberDiagnosticsOf(answering)
@@ -17,10 +20,11 @@ export const settings: DoctorCheck = ({ answering }) => {
       .map((value) => ({ value, names: members.filter((one) => one.settings[flag] === value).map(({ name }) => name) }))
       .sort((a, b) => a.names.length - b.names.length)
     if (groups.length === 1) return []
+    const needsRestart = flag !== 'jwt-issuers-file' || groups.some(({ value }) => value === 'none')
     return note(
       `the members differ in --${flag}: ${groups.map(({ value, names }) => `${value} on ${names.join(', ')}`).join('; ')}`,
       IMPACTS[flag] ?? 'the result depends on which member does the work',
-      'unless you are rolling out a change, correct the setting and restart those members one at a time',
+      `unless you are rolling out a change, ${needsRestart ? RESTART : 'correct the file; members reload it'}`,
     )
   })
 }

@@ -216,18 +216,36 @@ function checkValues(items: readonly BatchItem[]): void {
     )
 }
 
+const lacksToken = (item: BatchItemResponse): item is BatchItemResponse & { kind: 'error' } =>
+  item.kind === 'error' && item.code === 'UNAUTHENTICATED'
+
+/**
+ * The client refreshes its token only if the whole request is rejected. If a JWT has expired in the middle of a batch,
+ * the client is told to retry the remaining items, which then leads to such a rejection.
+ */
+function withRejectedToken(
+  items: readonly BatchItemResponse[],
+  responder: Responder,
+  request: HttpRequest,
+): readonly BatchItemResponse[] {
+  const rejected = items.find(lacksToken)
+  if (rejected === undefined) return items
+  const { jwtRejection } = responder.nodeFor(request).client()
+  if (items.every(lacksToken)) throw jwtRejection ?? new QuorateError('UNAUTHENTICATED', rejected.detail)
+  return jwtRejection === undefined
+    ? items
+    : items.map((one) => (lacksToken(one) ? { ...one, code: 'NOT_READY' } : one))
+}
+
 function sendResults(
   responder: Responder,
   request: HttpRequest,
   reply: HttpReply,
-  results: readonly BatchItemResponse[],
+  items: readonly BatchItemResponse[],
   revision: number,
   extra: FlatHeaders,
 ): void {
-  // The client refreshes its token only if the whole request is rejected.
-  const [first] = results
-  if (first?.kind === 'error' && results.every((one) => one.kind === 'error' && one.code === 'UNAUTHENTICATED'))
-    throw new QuorateError('UNAUTHENTICATED', first.detail)
+  const results = withRejectedToken(items, responder, request)
   const headers = responder.head(revision)
   headers.push('Content-Type', BATCH_MEDIA_TYPE, 'Cache-Control', 'no-store', ...extra)
   const withMetadata = request.headers[ORIGINS_HEADER] !== undefined

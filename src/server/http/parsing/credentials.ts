@@ -6,6 +6,16 @@ import type { TokenCredentials } from '../../../node/facade.ts'
 
 const BEARER = /^bearer[ ]+(\S+)[ ]*$/i
 const ID_DIGITS = 16
+/** A JSON object in base64url starts with these letters. */
+const JWT = /^e[wy][\w-]+\.[\w-]*\.[\w-]*$/
+/** The limit on headers. An etcd password could be longer. */
+const JWT_LENGTH_MAX = 16_384
+
+/** The tokens are kept beside their credentials, because those are passed to the node. */
+const JWTS = new WeakMap<TokenCredentials, string>()
+
+/** Returns the token if it has the form of a JWT. */
+export const jwtOf = (credentials: TokenCredentials): string | undefined => JWTS.get(credentials)
 
 /** Maximum number of Authorization headers whose hash is cached. */
 const CACHED_MAX = 1_000
@@ -28,7 +38,9 @@ export class CredentialReader {
 /** Hashes a token. A prefix of the hash serves as the token's id, for listing and revoking it. */
 export function credentialsOf(token: string): TokenCredentials {
   const hash = createHash('sha256').update(token).digest('hex')
-  return { tokenId: hash.slice(0, ID_DIGITS), hash }
+  const credentials = { tokenId: hash.slice(0, ID_DIGITS), hash }
+  if (token.length <= JWT_LENGTH_MAX && JWT.test(token)) JWTS.set(credentials, token)
+  return credentials
 }
 
 /** Generates a token with 256 random bits. The prefix lets secret scanners recognize it. */

@@ -340,10 +340,11 @@ const canStream = ({ request }: HttpReply): boolean => request.method !== 'HEAD'
  * Returns the WWW-Authenticate header, which tells clients that a bearer token is required or that theirs is invalid
  * (RFC 6750).
  */
-function challengeOf({ headers }: HttpRequest, { code }: QuorateError): FlatHeaders {
+function challengeOf({ headers }: HttpRequest, { code, details }: QuorateError): FlatHeaders {
   if (code !== 'UNAUTHENTICATED') return []
-  const reason = headers.authorization === undefined ? '' : ', error="invalid_token"'
-  return ['WWW-Authenticate', `Bearer realm="quorate"${reason}`]
+  const error = headers.authorization === undefined ? '' : ', error="invalid_token"'
+  const reason = details['reason'] === undefined ? '' : `, reason="${details['reason']}"`
+  return ['WWW-Authenticate', `Bearer realm="quorate"${error}${reason}`]
 }
 
 /** Rethrows outside all request error handlers, because a failed assertion must stop the process. */

@@ -47,8 +47,8 @@ export const PERMISSION_BUGS: readonly Bug[] = [
     patches: [
       {
         file: CONTEXT,
-        find: 'if (this.#client.passes(required)) return start(respond)',
-        replace: 'return start(respond)',
+        find: 'done(rejection ?? outcome, timing))\n',
+        replace: 'done(rejection ?? outcome, timing))\n    if (required) return start(respond)\n',
       },
     ],
     suites: [CHECKS],

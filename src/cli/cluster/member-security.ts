@@ -1,25 +1,26 @@
-// Finds the TLS settings with which a new member is at least as strict as every existing one.
+// Finds the settings with which a new member is at least as strict as every existing one, and accepts the same logins.
 import { ClientError, type ClusterStatus } from '../../client/index.ts'
 import { readDiagnostics } from '../shared/read-route.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
-export interface MemberTls {
+export interface MemberSecurity {
   readonly hasCertificate: boolean
   readonly isRequired: boolean
   readonly hasClientCa: boolean
   readonly logsInByCertificate: boolean
+  readonly acceptsJwts: boolean
   /** A running member did not report its settings, so it counts as requiring what this command's connection has. */
   readonly isAssumed: boolean
 }
 
 export const isHttps = (url: string | null): boolean => url?.startsWith('https:') === true
 
-export async function memberTls(
+export async function memberSecurity(
   context: CommandContext,
   options: CommonOptions,
   cluster: ClusterStatus,
-): Promise<MemberTls> {
+): Promise<MemberSecurity> {
   const diagnostics = await readDiagnostics(context, options).catch((error: unknown) => {
     // The node may run an older release, and the command itself does not need the `status` permission.
     if (!(error instanceof ClientError) || error.code === 'ABORTED') throw error
@@ -34,6 +35,7 @@ export async function memberTls(
     isRequired: mayBeRequired || members.some(({ settings }) => settings['tls'] === 'require'),
     hasClientCa: isSet('tls-client-ca') || (isAssumed && options.cert !== undefined),
     logsInByCertificate: isSet('tls-client-account'),
+    acceptsJwts: isSet('jwt-issuers-file'),
     isAssumed,
   }
 }

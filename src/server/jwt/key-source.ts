@@ -1,0 +1,85 @@
+// Reads the public keys of an issuer from a file, from a URL, or through OpenID Connect Discovery.
+import { promises as fs } from 'node:fs'
+import { get as getPlain, type IncomingMessage } from 'node:http'
+import { get } from 'node:https'
+import type { JWK } from 'jose'
+import { messageOf } from '../../lib/errors.ts'
+import { decodeFileText, decodeSecretText } from '../../lib/file-text.ts'
+import { isObject, type JsonObject } from '../../lib/objects.ts'
+import { readSecretFile } from '../../secret-files.ts'
+import { readJsonFile } from '../config/json-file.ts'
+import { isTrustedUrl, isUrl, type JwtIssuer } from '../config/jwt-issuers.ts'
+import { quoted } from './claims.ts'
+
+const TIMEOUT_MS = 10_000
+const BYTES_MAX = 1_048_576
+const KEY_TYPES: ReadonlySet<unknown> = new Set(['RSA', 'EC', 'OKP'])
+/** The fields that decide what a key verifies, in a fixed order. */
+const KEY_FIELDS = ['kty', 'kid', 'alg', 'use', 'key_ops', 'crv', 'n', 'e', 'x', 'y']
+
+/** Returns the asymmetric keys for signatures. Other keys of the set are ignored, as RFC 7517 asks. */
+export async function readKeys(config: JwtIssuer, signal: AbortSignal): Promise<JWK[]> {
+  const source = config.keys ?? (await discover(config, signal))
+  const { keys } = await readDocument(source, config, signal)
+  if (!Array.isArray(keys)) throw new Error(`${source} is not a JSON Web Key Set: it has no list "keys"`)
+  const usable = keys.filter(isObject).filter(({ kty, use = 'sig' }) => KEY_TYPES.has(kty) && use === 'sig')
+  if (usable.some((key) => 'd' in key)) throw new Error(`${source} contains a private key; give it only public keys`)
+  return usable.map((key) => Object.fromEntries(KEY_FIELDS.flatMap((name) => (name in key ? [[name, key[name]]] : []))))
+}
+
+const isPlain = (url: string): boolean => new URL(url).protocol === 'http:'
+
+async function discover(config: JwtIssuer, signal: AbortSignal): Promise<string> {
+  const source = `${config.issuer.replace(/\/$/, '')}/.well-known/openid-configuration`
+  const { issuer, jwks_uri: url } = await readDocument(source, config, signal)
+  if (issuer !== config.issuer) throw new Error(`${source} names another issuer: ${quoted(issuer)}`)
+  // A remote issuer must not direct requests to this machine's plain HTTP ports.
+  if (typeof url !== 'string' || !isTrustedUrl(url) || (isPlain(url) && !isPlain(source)))
+    throw new Error(`${source} has no HTTPS URL in jwks_uri`)
+  return url
+}
+
+async function readDocument(source: string, config: JwtIssuer, signal: AbortSignal): Promise<JsonObject> {
+  try {
+    const bytes = isUrl(source) ? await download(new URL(source), config, signal) : await fs.readFile(source)
+    const { document } = readJsonFile(() => bytes)
+    return isObject(document) ? document : {}
+  } catch (error) {
+    // The errors for several addresses of one host have no common message.
+    const reason = messageOf(error instanceof AggregateError ? error.errors[0] : error)
+    throw new Error(`${source}: ${reason}`, { cause: error })
+  }
+}
+
+/** Reads the CA and the token each time, because Kubernetes replaces them. Does not follow redirects. */
+async function download(url: URL, { caFile, tokenFile }: JwtIssuer, signal: AbortSignal): Promise<Uint8Array> {
+  const ca = caFile && decodeFileText(await readSecretFile(caFile))
+  if (ca?.includes('-----BEGIN') === false) throw new Error(`${caFile} contains no certificate in PEM format`)
+  const token = tokenFile && decodeSecretText(await readSecretFile(tokenFile)).trim()
+  const headers = { 'user-agent': 'quorate', ...(token && { authorization: `Bearer ${token}` }) }
+  const request = (url.protocol === 'https:' ? get : getPlain)(url, { ca, headers, signal, agent: false })
+  let isLate = false
+  const timer = setTimeout(() => {
+    isLate = true
+    request.destroy()
+  }, TIMEOUT_MS)
+  try {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request.on('response', resolve).on('error', reject)
+    })
+    if (response.statusCode !== 200) throw new Error(`the response has the status ${response.statusCode}, not 200`)
+    const chunks: Buffer[] = []
+    let bytes = 0
+    for await (const chunk of response as AsyncIterable<Buffer>) {
+      bytes += chunk.length
+      if (bytes > BYTES_MAX) throw new Error('the response is larger than 1 MiB')
+      chunks.push(chunk)
+    }
+    return Buffer.concat(chunks)
+  } catch (error) {
+    throw isLate ? new Error(`no complete response within ${TIMEOUT_MS / 1_000} s`) : error
+  } finally {
+    clearTimeout(timer)
+    request.destroy()
+  }
+}

@@ -1,0 +1,155 @@
+// Keeps the rules of --jwt-issuers-file and the keys of their issuers current. An invalid file keeps the previous
+// rules. The keys are saved, so that a node that starts during an issuer's outage still accepts its tokens.
+import { createHash } from 'node:crypto'
+import type { JWK } from 'jose'
+import type { Logger } from 'pino'
+import type { MemberFault } from '../../api/json/diagnostics.ts'
+import { withoutShard } from '../../api/stores.ts'
+import { messageOf } from '../../lib/errors.ts'
+import { readSecretFile } from '../../secret-files.ts'
+import { nodeFileSystem } from '../../storage/node-file-system.ts'
+import { readSmallFile, replaceSmallFile } from '../../storage/small-file.ts'
+import { parseJwtIssuers, type JwtIssuer } from '../config/jwt-issuers.ts'
+import { IssuerKeys, type KeyListener } from './issuer-keys.ts'
+
+const POLL_MS = 10_000
+
+export interface TrustedIssuersOptions {
+  readonly issuersFile: string
+  readonly savedKeysFile: string
+  /** The store that this node serves. */
+  readonly store: string
+  readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>
+}
+
+/** By `sourceOf`. */
+type SavedKeys = Readonly<Record<string, readonly JWK[]>>
+
+const sourceOf = ({ issuer, keys }: JwtIssuer): string => JSON.stringify([issuer, keys])
+
+export class TrustedIssuers {
+  /** Increases whenever the rules or the keys change. */
+  generation = 0
+  /** Equal on members with the same rules. Undefined until the file has been valid. */
+  digest: string | undefined
+  readonly #options: TrustedIssuersOptions
+  /** Each has only the rules for this store. */
+  #issuers = new Map<unknown, IssuerKeys>()
+  /** The rules in use as JSON, including the paths. */
+  #loaded = ''
+  /** Why the file was rejected at the latest poll, if it was. */
+  #problem: string | undefined
+  #saved: SavedKeys = {}
+  /** Polls and saves run one at a time. */
+  #work = Promise.resolve()
+  #timer: NodeJS.Timeout | undefined
+
+  private constructor(options: TrustedIssuersOptions) {
+    this.#options = options
+  }
+
+  /** Waits for no issuer. An invalid file is no error here, so that it cannot keep a store from restarting. */
+  static async open(options: TrustedIssuersOptions): Promise<TrustedIssuers> {
+    const issuers = new TrustedIssuers(options)
+    try {
+      issuers.#saved = ((await readSmallFile(nodeFileSystem, options.savedKeysFile)) ?? {}) as SavedKeys
+    } catch (error) {
+      options.logger.warn(`ignoring the saved keys of the JWT issuers: ${messageOf(error)}`)
+    }
+    await issuers.#poll(false)
+    issuers.#timer = setInterval(() => issuers.#enqueue(() => issuers.#poll(false)), POLL_MS).unref()
+    return issuers
+  }
+
+  get(issuer: unknown): IssuerKeys | undefined {
+    return this.#issuers.get(issuer)
+  }
+
+  faults(): MemberFault[] {
+    const unreadable = [...this.#issuers.values()].flatMap(({ config, failure }): MemberFault[] =>
+      failure === undefined || config.rules.length === 0
+        ? []
+        : [{ kind: 'unreadable-keys', reason: `${config.issuer}: ${failure}` }],
+    )
+    return this.#problem === undefined
+      ? unreadable
+      : [{ kind: 'invalid-issuers', reason: this.#problem }, ...unreadable]
+  }
+
+  /** Reads the file and all keys now, and logs the result even if nothing has changed. */
+  reload(): void {
+    this.#enqueue(() => this.#poll(true))
+  }
+
+  async close(): Promise<void> {
+    clearInterval(this.#timer)
+    this.#timer = undefined
+    await this.#work
+    for (const keys of this.#issuers.values()) keys.close()
+  }
+
+  #enqueue(task: () => Promise<void>): void {
+    if (this.#timer !== undefined) this.#work = this.#work.then(task)
+  }
+
+  /** A file that is only partly written is not valid JSON, so one read suffices. */
+  async #poll(isForced: boolean): Promise<void> {
+    const { issuersFile, logger } = this.#options
+    const [read] = await Promise.allSettled([readSecretFile(issuersFile)])
+    try {
+      const issuers = parseJwtIssuers(issuersFile, () => {
+        if (read.status === 'rejected') throw read.reason
+        return read.value
+      })
+      if (isForced || this.#problem !== undefined || JSON.stringify(issuers) !== this.#loaded) this.#use(issuers)
+      this.#problem = undefined
+    } catch (error) {
+      if (isForced || messageOf(error) !== this.#problem)
+        logger.error(`ignoring the JWT issuers file and keeping the previous rules: ${messageOf(error)}`)
+      this.#problem = messageOf(error)
+    }
+    for (const keys of this.#issuers.values()) if (keys.config.rules.length > 0) keys.poll(isForced)
+  }
+
+  #use(issuers: readonly JwtIssuer[]): void {
+    const { store, logger } = this.#options
+    const unused = new Map(Array.from(this.#issuers.values(), (keys) => [sourceOf(keys.config), keys]))
+    this.#issuers = new Map(
+      issuers.map((issuer) => {
+        const config = { ...issuer, rules: issuer.rules.filter(({ stores }) => stores.includes(withoutShard(store))) }
+        const source = sourceOf(config)
+        const keys = unused.get(source) ?? new IssuerKeys(config, this.#saved[source] ?? [], this.#listener)
+        unused.delete(source)
+        keys.config = config
+        return [config.issuer, keys]
+      }),
+    )
+    for (const keys of unused.values()) keys.close()
+    this.#loaded = JSON.stringify(issuers)
+    // The paths may differ between machines.
+    const shared = issuers.map(({ issuer, audience, rules }) => JSON.stringify([issuer, audience, rules])).sort()
+    this.digest = createHash('sha256').update(shared.join()).digest('hex').slice(0, 8)
+    this.generation++
+    logger.info({ issuers: issuers.map(({ issuer }) => issuer), rules: this.digest }, 'loaded the JWT issuers file')
+  }
+
+  readonly #listener: KeyListener = {
+    onKeys: () => {
+      this.generation++
+      this.#saved = Object.fromEntries(Array.from(this.#issuers.values(), (keys) => [sourceOf(keys.config), keys.all]))
+      this.#enqueue(() => this.#save())
+    },
+    onFailure: (issuer, failure) => {
+      const { logger } = this.#options
+      if (failure === undefined) logger.info(`the keys of the JWT issuer ${issuer} are readable again`)
+      else logger.warn(`cannot read the keys of the JWT issuer ${issuer}: ${failure}`)
+    },
+  }
+
+  async #save(): Promise<void> {
+    const { savedKeysFile, logger } = this.#options
+    await replaceSmallFile(nodeFileSystem, savedKeysFile, this.#saved).catch((error: unknown) =>
+      logger.warn(`cannot save the keys of the JWT issuers, so a restart starts with older ones: ${messageOf(error)}`),
+    )
+  }
+}

@@ -1,0 +1,42 @@
+// What the commands say about a cluster that accepts JWTs.
+import { expect, it, onTestFinished } from 'vitest'
+import { directoryWith } from '../mapreduce/temp-directory.ts'
+import { RULES, startIssuer } from '../server/jwt/issuer.ts'
+import { LOCAL, RealCluster } from '../support/real-cluster.ts'
+import { unpackRelease } from '../support/releases.ts'
+import { TOKEN } from '../support/tls-node.ts'
+import { run } from './data-harness.ts'
+
+it('reports unreadable keys, other rules and an older member, and prints the flag for a new member', async () => {
+  const [working, broken] = [await startIssuer(), await startIssuer()]
+  broken.trust({ rules: [RULES[0]] })
+  broken.goDown()
+  const adminFile = working.write('admin.token', TOKEN)
+  const cluster = await RealCluster.create({ bin: LOCAL, flags: ['--admin-token-file', adminFile] })
+  onTestFinished(() => cluster.close())
+  const [n1, n2, n3] = cluster.nodes
+  n3.bin = await unpackRelease('0.11.0', directoryWith())
+  n1.start(['--jwt-issuers-file', working.file])
+  n2.start(['--jwt-issuers-file', broken.file])
+  n3.start()
+  await cluster.whole()
+  async function quorate(tokenFile, ...args) {
+    const result = await run([...args, '--endpoints', n1.url, '--token-file', tokenFile, '--timeout', '60s'])
+    return { ...result, stdout: String(result.stdout) }
+  }
+
+  const doctor = await quorate(adminFile, 'doctor', '--json')
+  const findings = JSON.parse(doctor.stdout).filter((finding) => /jwt/i.test(JSON.stringify(finding)))
+  expect(findings.map(({ level, what }) => `${level}: ${what}`).sort()).toEqual([
+    expect.stringMatching(/^note: the members differ in --jwt-issuers-file: rules \w{8} on n1; rules \w{8} on n2$/),
+    expect.stringMatching(/^problem: n2 cannot read the keys of a JWT issuer/),
+    'problem: n3 is too old to accept JWTs: it runs 0.11.0',
+  ])
+  expect(findings.find(({ level }) => level === 'note').remedy).toContain('members reload it')
+
+  expect((await quorate(adminFile, 'member', 'add', 'n4')).stdout).toContain(' --jwt-issuers-file ./jwt-issuers.json')
+  expect(await quorate(working.write('jwt', await working.sign({ sub: 'new' })), 'auth', 'self')).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringContaining('its account app.new does not exist'),
+  })
+})
