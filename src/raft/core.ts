@@ -1,12 +1,21 @@
 // The state that all modules of the core share. Role-specific state is in roles.ts. The modules (election, replication,
 // ...) are functions over `Core`; `RaftNode` is the interface for the driver.
 import type { RaftConfig, RaftInit } from './config.ts'
-import type { Divergence } from './divergence.ts'
 import { RaftLog } from './log.ts'
 import { isLearner } from './quorum.ts'
 import { Outbox } from './ready.ts'
 import type { FollowerRole, RoleState } from './roles.ts'
-import type { ConfState, LogIndex, NodeId, RaftRole, SnapshotMeta, Standing, Term, WriteId } from './types.ts'
+import type {
+  ConfState,
+  Divergence,
+  LogIndex,
+  NodeId,
+  RaftRole,
+  SnapshotMeta,
+  Standing,
+  Term,
+  WriteId,
+} from './types.ts'
 
 /** The write that was passed to the driver and is not yet durable. */
 export interface OutstandingWrite {

@@ -9,20 +9,7 @@
 import type { Core } from './core.ts'
 import { ACCEPTED, type StepOutcome } from './ready.ts'
 import { becomeFollower } from './transitions.ts'
-import type { LogEntry, EntryId, LogIndex, NodeId, Term } from './types.ts'
-
-export interface Divergence {
-  readonly leader: NodeId
-  /** The leader's term. */
-  readonly term: Term
-  /** The last committed entry of this node. */
-  readonly committed: EntryId
-  /**
-   * An entry in the leader's log that conflicts with `committed`. If `term` is undefined, `index` is the leader's last
-   * index, and the conflict is that its log is too short.
-   */
-  readonly shown: { readonly index: LogIndex; readonly term: Term | undefined }
-}
+import type { Divergence, LogEntry, EntryId, LogIndex, NodeId } from './types.ts'
 
 /**
  * The number of election timeouts after which a divergence is considered permanent. A leader without a quorum steps

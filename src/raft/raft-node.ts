@@ -53,7 +53,7 @@ import type {
 import { mayWithdraw } from './withdrawal.ts'
 
 export type { RaftConfig, RaftInit } from './config.ts'
-export type { Divergence } from './divergence.ts'
+export type { Divergence } from './types.ts'
 export type {
   ConfigurationOutcome,
   DropReason,

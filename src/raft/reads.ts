@@ -7,79 +7,12 @@
 // (§6.4).
 import type { Core } from './core.ts'
 import { askForProbe } from './following.ts'
+import { REQUESTS_MAX, type LeaderRead } from './leader-reads.ts'
 import type { ReadIndexRequest, ReadIndexResponse } from './messages.ts'
 import { isMember, isQuorum, quorumIndex } from './quorum.ts'
 import { ACCEPTED, dropped, type ReadIndexOutcome, type StepOutcome } from './ready.ts'
 import type { FollowerRole, LeaderRole } from './roles.ts'
-import type { Boot, LogIndex, NodeId, ReadId } from './types.ts'
-
-/**
- * Maximum number of follower requests pending on a leader, and of requests pending on a follower. One request covers
- * many client reads.
- */
-const REQUESTS_MAX = 4_096
-
-type Read =
-  | { readonly kind: 'local'; readonly id: ReadId }
-  | { readonly kind: 'remote'; readonly id: ReadId; readonly from: NodeId; readonly boot: Boot }
-
-interface Round {
-  readonly number: number
-  readonly index: LogIndex
-  readonly reads: readonly Read[]
-}
-
-/** The reads of one leader in one term. */
-export class LeaderReads {
-  /** The last opened round. */
-  number = 0
-  #isAsked = false
-  #waiting: Read[] = []
-  #rounds: Round[] = []
-  #remoteCount = 0
-
-  get isWaiting(): boolean {
-    return this.#isAsked || this.#waiting.length > 0
-  }
-
-  /** Requests that the next round be opened even if no read is waiting. Returns the number of that round. */
-  ask(): number {
-    this.#isAsked = true
-    return this.number + 1
-  }
-
-  /** Returns false if too many follower requests are pending. */
-  add(read: Read): boolean {
-    if (read.kind === 'remote') {
-      if (this.#remoteCount >= REQUESTS_MAX) return false
-      this.#remoteCount++
-    }
-    this.#waiting.push(read)
-    return true
-  }
-
-  open(index: LogIndex): void {
-    this.number++
-    this.#rounds.push({ number: this.number, index, reads: this.#waiting })
-    this.#waiting = []
-    this.#isAsked = false
-  }
-
-  /** Removes and returns the rounds up to `number`, oldest first. */
-  takeConfirmed(number: number): readonly Round[] {
-    let count = 0
-    while (count < this.#rounds.length && this.#rounds[count]!.number <= number) count++
-    if (count === 0) return []
-    const confirmed = this.#rounds.splice(0, count)
-    for (const round of confirmed) for (const read of round.reads) if (read.kind === 'remote') this.#remoteCount--
-    return confirmed
-  }
-
-  localIds(): readonly ReadId[] {
-    const reads = [...this.#rounds.flatMap((round) => round.reads), ...this.#waiting]
-    return reads.filter((read) => read.kind === 'local').map((read) => read.id)
-  }
-}
+import type { LogIndex, NodeId, ReadId } from './types.ts'
 
 export function readIndex(core: Core, id: ReadId): ReadIndexOutcome {
   const role = core.role
@@ -117,7 +50,7 @@ export function handleReadIndex(core: Core, message: ReadIndexRequest): StepOutc
   const leader = core.role
   if (leader.kind !== 'leader') return dropped('unexpected')
   if (!leader.peers.has(message.from)) return dropped('not-a-member')
-  const read: Read = { kind: 'remote', id: message.id, from: message.from, boot: message.boot }
+  const read: LeaderRead = { kind: 'remote', id: message.id, from: message.from, boot: message.boot }
   if (needsRound(core, leader, message.from)) return leader.reads.add(read) ? ACCEPTED : dropped('overloaded')
   confirm(core, read, core.log.commitIndex)
   return ACCEPTED
@@ -184,7 +117,7 @@ export function confirmRounds(core: Core, leader: LeaderRole): void {
   }
 }
 
-function confirm(core: Core, read: Read, index: LogIndex): void {
+function confirm(core: Core, read: LeaderRead, index: LogIndex): void {
   if (read.kind === 'local') return core.out.confirmRead(read.id, index)
   const { from: to, id, boot } = read
   core.out.send({ type: 'read-index-response', from: core.id, to, term: core.term, id, boot, index })

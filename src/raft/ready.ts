@@ -1,8 +1,8 @@
 // The outputs of the core: the Ready, the outcomes of inputs, and the status. The outbox collects the next Ready.
-import type { Divergence } from './divergence.ts'
 import type { Message } from './messages.ts'
 import type {
   ConfirmedRead,
+  Divergence,
   LogEntry,
   EntryId,
   Load,

@@ -1,6 +1,6 @@
 // The roles of a node (§3.3, §9.6) as tagged variants, each with the state that only this role needs. Each change of
 // role creates a new object, so no state of an earlier term remains.
-import type { LeaderReads } from './reads.ts'
+import type { LeaderReads } from './leader-reads.ts'
 import type { PeerProgress } from './progress.ts'
 import type { LogIndex, NodeId, ReadId } from './types.ts'
 

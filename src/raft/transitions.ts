@@ -4,7 +4,7 @@ import { EMPTY_BYTES } from '../lib/bytes.ts'
 import { newFollower, type Core } from './core.ts'
 import { PeerProgress } from './progress.ts'
 import { memberIds } from './quorum.ts'
-import { LeaderReads } from './reads.ts'
+import { LeaderReads } from './leader-reads.ts'
 import type { FastElection, PreCandidateRole, RoleState } from './roles.ts'
 import type { NodeId, Term } from './types.ts'
 

@@ -2,16 +2,13 @@
 import { importsOf } from './imports.ts'
 import type { SourceFile, Violation } from './source.ts'
 
-/** The state transitions of the Raft core call each other, as they do in the specification. */
-const EXEMPT = 'src/raft/'
-
 /** Reports the import that closes each cycle of a depth-first search. */
 export function checkCycles(files: readonly SourceFile[]): Violation[] {
   const sources = new Map(files.filter(({ path }) => path.startsWith('src/')).map((file) => [file.path, file]))
   const visited = new Set<string>()
   const visit = (path: string, ancestors: readonly string[]): Violation[] => {
     const file = sources.get(path)
-    if (file === undefined || visited.has(path) || path.startsWith(EXEMPT)) return []
+    if (file === undefined || visited.has(path)) return []
     visited.add(path)
     const chain = [...ancestors, path]
     const lineByTarget = new Map(importsOf(file).map(({ target = '', line }) => [target, line]))
