@@ -120,7 +120,7 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
       'the [response memory](#container-memory)',
       'it takes effect, but returns `RANGE_TOO_LARGE` with the outcome `unknown` (etcd: `UNKNOWN`)',
     ],
-    ['body of a transaction', size(HTTP.txnBytesMax), '`VALUE_TOO_LARGE`'],
+    ['body of a transaction', size(WIRE.txnBytesMax), '`VALUE_TOO_LARGE`'],
     ['other JSON bodies', size(HTTP.jsonBytesMax), '`VALUE_TOO_LARGE`'],
     ['`diff` without `limit`', `${count(UNPAGED.keys)} keys, ${size(UNPAGED.bytes)} of values`, '`RANGE_TOO_LARGE`'],
     [

@@ -23,6 +23,8 @@ export const WIRE_LIMITS = {
    * allows 128 operations per branch, and some of those translate into two operations here.
    */
   anyTxnOperationsMax: 512,
+  /** Size of a transaction, both as a request body and as a command. It fits one maximum-size value in base64. */
+  txnBytesMax: 3_145_728,
   /** Nesting depth of transactions, including the outermost one. Apply recurses once per level. */
   txnDepthMax: 8,
   /** Commands and reads in one batch. */

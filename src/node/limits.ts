@@ -1,5 +1,6 @@
 // Limits on admission and replication. Every queue is bounded, and rejects or drops requests when it is full. Limits
 // that affect the results of apply are in kv/limits.ts instead.
+import { WIRE_LIMITS } from '../api/limits.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -15,7 +16,7 @@ export const LIMITS = {
   /** The estimated work that a node may have proposed but not yet applied (admission/cost.ts). */
   backlog: { capacity: 4 * MiB, allowance: 32 * KiB, largeFrom: 64 * KiB },
   /** Size of one encoded command. With its overhead, it must fit into `peerFrameBytesMax`. */
-  commandBytesMax: 3 * MiB,
+  commandBytesMax: WIRE_LIMITS.txnBytesMax,
   /** Commands that this node has accepted but not yet completed. Further commands fail with OVERLOADED. */
   inflightCommandsMax: 20_000,
   /** Total size of those commands. It also limits a leader's uncommitted entries. */

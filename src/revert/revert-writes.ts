@@ -10,8 +10,8 @@ import type { KeyString } from '../lib/bytes.ts'
 import type { HistoryAccess } from './history-access.ts'
 import type { PlannedWrite } from './revert-plan.ts'
 
-/** A node accepts commands of up to 3 MiB. The margin leaves room for the note and the framing. */
-const BATCH_BYTES = 3 * 1_048_576 - 4_096
+/** The margin leaves room for the note and the framing. */
+const BATCH_BYTES = WIRE_LIMITS.txnBytesMax - 4_096
 /** Encoding overhead of one write and its comparison. */
 const WRITE_BYTES = 48
 

@@ -77,5 +77,5 @@ const changesIn = (writes: readonly PlannedWrite[]): number => writes.filter((wr
 const tooLarge = (): QuorateError =>
   new QuorateError(
     'RANGE_TOO_LARGE',
-    `This revert does not fit into one transaction (${WIRE_LIMITS.txnOperationsMax} keys, 3 MiB). Nothing was written. Set the option batches to true to revert in several transactions, or use quorate revert.`,
+    `This revert does not fit into one transaction (${WIRE_LIMITS.txnOperationsMax} keys, ${WIRE_LIMITS.txnBytesMax / 1_048_576} MiB). Nothing was written. Set the option batches to true to revert in several transactions, or use quorate revert.`,
   )

@@ -49,8 +49,6 @@ export const HTTP_LIMITS = {
   /** Maximum size of a JSON request body. */
   jsonBytesMax: 65_536,
   jsonDepthMax: 32,
-  /** Maximum size of a transaction body. Large enough for one maximum-size value in base64url. */
-  txnBytesMax: 3 * 1_048_576,
   /** Maximum size of an etcd gateway request body. Large enough for one maximum-size value in base64. */
   gatewayBytesMax: 3 * 1_048_576,
   /** Maximum size of a batch body. */

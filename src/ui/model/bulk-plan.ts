@@ -1,4 +1,5 @@
 // The rules for renaming, copying and deleting a folder or a key, and the single transaction that does it.
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import { NOTE_LENGTH_MAX } from './history.ts'
 import type { KeyScope } from './grants.ts'
 import { labelOf, toBase64url, type UiKey } from './key-names.ts'
@@ -28,7 +29,6 @@ export interface BulkPlan {
 
 /** A transaction has at most 128 comparisons. A rename or a copy needs one for the old name and one for the new. */
 export const BULK_KEYS_MAX: Readonly<Record<BulkAction, number>> = { Rename: 64, Copy: 64, Delete: 128 }
-const TXN_BYTES_MAX = 3 * 1_048_576
 
 export const newNameOf = (name: UiKey, source: KeyScope, destination: UiKey): UiKey =>
   destination + name.slice(source.name.length)
@@ -57,7 +57,8 @@ export function fitsOneTransaction(plan: BulkPlan, destination: UiKey): boolean 
   const { action, keys } = plan
   const valueBytes = action === 'Delete' ? 0 : keys.reduce((sum, { bytes }) => sum + Math.ceil((bytes * 4) / 3), 0)
   return (
-    keys.length <= BULK_KEYS_MAX[action] && transactionOf(plan, destination, []).length + valueBytes <= TXN_BYTES_MAX
+    keys.length <= BULK_KEYS_MAX[action] &&
+    transactionOf(plan, destination, []).length + valueBytes <= WIRE_LIMITS.txnBytesMax
   )
 }
 

@@ -1,4 +1,5 @@
 // POST /v1/txn: translates the JSON request to a command, and the result back to JSON.
+import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { TxnCommand } from '../../../api/commands.ts'
 import { checkClientCommand } from '../../../api/command-validation.ts'
 import { QuorateError } from '../../../api/errors.ts'
@@ -7,7 +8,6 @@ import { expandedResultBytes } from '../../budget/sizes.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
 import { execute } from '../commands.ts'
 import { endpoint } from '../endpoint.ts'
-import { HTTP_LIMITS } from '../limits.ts'
 import * as param from '../parsing/parameters.ts'
 import { txnOf, txnSchema } from '../parsing/txn-request.ts'
 import { STREAMED_BYTES_MIN } from '../responses/responder.ts'
@@ -27,7 +27,7 @@ export const txnEndpoint = endpoint({
     name: 'TxnRequest',
     schema: txnSchema,
     isRequired: true,
-    bytesMax: HTTP_LIMITS.txnBytesMax,
+    bytesMax: WIRE_LIMITS.txnBytesMax,
     read: (document) => txnOf(document),
   },
   responses: { 200: 'TxnAnswer' },

@@ -1,49 +1,15 @@
-// `quorate add`, `append`, `txn` and `compact`.
+// `quorate txn`.
 import { readFile } from 'node:fs/promises'
-import { messageOf } from '../../lib/errors.ts'
-import { repeatedMembers } from '../../lib/json-members.ts'
-import { withoutUndefined } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import { messageOf } from '../../lib/errors.ts'
 import { decodeFileText, FileTextError } from '../../lib/file-text.ts'
+import { repeatedMembers } from '../../lib/json-members.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
-import type { AddCommandOptions, CommonOptions, NoteCommandOptions } from '../shared/data-options.ts'
-import { CommandFailure, EXIT, warnOfMistake, writeJson } from '../shared/output.ts'
+import type { CommonOptions, NoteCommandOptions } from '../shared/data-options.ts'
+import { recordChange } from '../shared/outcome.ts'
+import { CommandFailure, EXIT, warnOfMistake } from '../shared/output.ts'
+import { runCommand } from '../shared/run-command.ts'
 import { readStdin } from './read-stdin.ts'
-import { argumentBytes, runCommand } from '../shared/run-command.ts'
-import { recordChange, recorded } from '../shared/outcome.ts'
-
-/** The server's limit for a request body. */
-const TXN_BYTES_MAX = 3 * 1_048_576
-
-export const add = (io: DataIo, key: string, by: bigint, options: AddCommandOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
-    const { ifRevision, fence, note } = options
-    const { value, revision } = await recorded(
-      io,
-      client.add(argumentBytes(key, options.key64, 'KEY'), by, withoutUndefined({ ifRevision, fence, note, signal })),
-    )
-    if (options.json === true) await writeJson(io, { value: String(value), revision })
-    else await write(io.stdout, `${value}\n`)
-    return EXIT.ok
-  })
-
-export const append = (io: DataIo, key: string, value: string, options: AddCommandOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
-    const { ifRevision, fence, note } = options
-    const bytes = value === '-' ? await readStdin(io, signal, WIRE_LIMITS.valueBytesMax) : Buffer.from(value)
-    const response = await recorded(
-      io,
-      client.append(
-        argumentBytes(key, options.key64, 'KEY'),
-        bytes,
-        withoutUndefined({ ifRevision, fence, note, signal }),
-      ),
-    )
-    const { revision, created } = response
-    if (options.json === true) await writeJson(io, { revision, created })
-    else await write(io.stdout, `${created ? 'created' : 'appended'} at revision ${revision}\n`)
-    return EXIT.ok
-  })
 
 /** Exits with 4 if the comparisons failed, so that scripts can branch on the result. */
 export const txn = (io: DataIo, file: string, options: CommonOptions & NoteCommandOptions): Promise<void> =>
@@ -68,7 +34,7 @@ const hasWrites = (steps: TxnBranches['then']): boolean =>
   steps?.some(({ get, txn: nested }) => (nested ? hasWrites(nested.then) || hasWrites(nested.else) : !get)) === true
 
 async function contentOf(io: DataIo, file: string, signal: AbortSignal): Promise<Uint8Array> {
-  if (file === '-') return readStdin(io, signal, TXN_BYTES_MAX)
+  if (file === '-') return readStdin(io, signal, WIRE_LIMITS.txnBytesMax)
   try {
     return await readFile(file)
   } catch (error) {
@@ -94,11 +60,3 @@ function documentOf(bytes: Uint8Array, file: string): object {
     )
   return document
 }
-
-export const compact = (io: DataIo, revision: number, options: CommonOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
-    const compactRevision = await recorded(io, client.compact(revision, { signal }))
-    if (options.json === true) await writeJson(io, { compactRevision })
-    else await write(io.stdout, `history now starts at revision ${compactRevision}\n`)
-    return EXIT.ok
-  })
