@@ -1,4 +1,4 @@
-# Publishes both packages and the image for a tag such as v0.12.0. CONTRIBUTING.md lists the variables and secrets.
+# Publishes both packages and the image for a tag such as v0.12.0. docs/internals/releasing.md lists its settings.
 name: Release
 on:
   push:
@@ -18,7 +18,7 @@ jobs:
         run: |
           version=$(jq --raw-output .version package.json)
           [[ $GITHUB_REF_NAME == "v$version" ]] || { echo "::error::package.json has version $version"; exit 1; }
-          [[ $IS_CONFIGURED == true ]] || { echo "::error::Set the variables and secrets in CONTRIBUTING.md"; exit 1; }
+          [[ $IS_CONFIGURED == true ]] || { echo "::error::Set the variables and secrets in docs/internals/releasing.md"; exit 1; }
 
   test:
     needs: check

@@ -164,6 +164,7 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
   'One node': [
     ['idle connection', time(HTTP.keepAliveTimeoutMs), 'closed'],
     ['undelivered events of a watch', size(NODE.watcherLagBytesMax), 'the watch ends with `lagging`'],
+    ['previous values in one revision of a watch', size(NODE.watchPreviousBytesMax), 'further events have none'],
     [
       'estimated work of the writes in progress',
       `${size(NODE.backlog.capacity)}, or more if commits are slow`,

@@ -31,7 +31,8 @@ Examples:
   quorate status                       show the leader and the state of each node
   quorate serve --help                 run one node of a production cluster
 
-Exit codes: 0 success, 1 not applied, 2 invalid usage, 3 not found, 4 precondition failed, 5 unavailable, 6 outcome unknown.`
+Exit codes: 0 success, 1 failed or only partly applied, 2 invalid usage, 3 not found, 4 precondition failed,
+5 unavailable, 6 outcome unknown.`
 
 /** Builds the command tree without parsing any arguments. */
 export function buildProgram(io: DataIo = processIo()): Command {

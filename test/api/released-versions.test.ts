@@ -1,6 +1,6 @@
 // Released cluster versions are frozen. A member of that release stops at an operation or flag that it does not know,
 // and diverges if a limit differs. The values below were read from the releases: never edit them, only add a version.
-// CONTRIBUTING.md describes how to open a new one.
+// docs/internals/extending.md describes how to open a new one.
 import { expect, test } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { OPERATIONS, versionNeededBy } from '../../src/api/operations/table.ts'

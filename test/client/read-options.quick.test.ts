@@ -89,7 +89,7 @@ describe.each(PATHS)('%s with %j', (method, base, read) => {
     const [given, expected] = OPTIONS[name]
     const value = typeof given === 'function' ? await given() : given
     expect(await callsOf(read, base)).not.toMatch(expected)
-    const remedy = `${name} is lost in the URL or the batch; see "Adding a read option" in CONTRIBUTING.md`
+    const remedy = `${name} is lost in the URL or the batch; see docs/internals/extending.md#adding-a-read-option`
     expect(await callsOf(read, { ...base, [name]: value }), remedy).toMatch(expected)
   })
 })

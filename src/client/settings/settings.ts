@@ -167,7 +167,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     return settings
   }
 
-  /** An immutable snapshot of the current values. Each change replaces the whole object. */
+  /** A snapshot of the values, which each change replaces. Do not modify it: what a schema returns is not frozen. */
   get values(): SettingValues<D> {
     return this.#values!
   }

@@ -1,5 +1,6 @@
 // Tests the Keyv and unstorage adapters, both directly and through the real libraries.
 import { Keyv } from 'keyv'
+import { Keyv as Keyv6, KeyvBridgeAdapter } from 'keyv6'
 import { createStorage } from 'unstorage'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { KeyvQuorate } from '../../../src/client/adapters/keyv.ts'
@@ -180,4 +181,30 @@ test('a watch reports changes that were compacted, and survives a failing listen
   await cluster.advance('5s')
   expect([seen, errors]).toEqual([['update new', 'remove gone', 'update later'], ['listener']])
   await storage.dispose()
+})
+
+test.each([
+  [5, Keyv],
+  [6, Keyv6],
+])('Keyv %i stores, expires, lists and clears the entries of its namespace', async (major, Library) => {
+  const open = (namespace) => new Library({ store: new KeyvQuorate(client, { prefix: `v${major}/` }), namespace })
+  const [shop, mail] = [open('shop'), open('mail')]
+  await Promise.all([shop.set('a', { n: 1 }), shop.set('b', 2, 60_000), mail.set('a', 3)])
+  expect(await shop.getMany(['a', 'b', 'c'])).toEqual([{ n: 1 }, 2, undefined])
+  await cluster.advance('61s')
+  expect(await collect(shop.iterator())).toEqual([['a', { n: 1 }]])
+  await shop.clear()
+  expect([await shop.has('a'), await mail.get('a')]).toEqual([false, 3])
+  expect([await mail.delete('a'), await mail.delete('a')]).toEqual([true, false])
+})
+
+test('Keyv 6 reads the entries of Keyv 5 only with its separator, and clears all without a namespace', async () => {
+  const newStore = () => new KeyvQuorate(client, { prefix: 'both/' })
+  const old = new Keyv({ store: newStore() })
+  await old.set('a', { n: 1 })
+  const store = new KeyvBridgeAdapter(newStore(), { namespaceSeparator: ':' })
+  expect(await new Keyv6({ store, namespace: 'keyv' }).get('a')).toEqual({ n: 1 })
+  expect(await new Keyv6({ store: newStore(), namespace: 'keyv' }).get('a')).toBeUndefined()
+  await new Keyv6({ store: newStore() }).clear()
+  expect(await old.get('a')).toBeUndefined()
 })

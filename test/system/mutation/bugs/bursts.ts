@@ -33,7 +33,7 @@ export const BURST_BUGS: readonly Bug[] = [
     what: 'a leader with 16 unconfirmed rounds adds a read to the latest one, whose index is already fixed',
     patches: [
       src(
-        'raft/reads.ts',
+        'raft/leader-reads.ts',
         '    this.#waiting.push(read)\n',
         'if (this.#rounds.length >= 16) this.#rounds.at(-1).reads.push(read)\nelse this.#waiting.push(read)\n',
       ),

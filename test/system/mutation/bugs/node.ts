@@ -211,7 +211,7 @@ export const NODE_BUGS: readonly Bug[] = [
     what: 'a completed follower read keeps its slot on the leader, which eventually serves no reads',
     patches: [
       src(
-        'raft/reads.ts',
+        'raft/leader-reads.ts',
         "    for (const round of confirmed) for (const read of round.reads) if (read.kind === 'remote') this.#remoteCount--\n",
         '',
       ),

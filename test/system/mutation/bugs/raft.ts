@@ -310,7 +310,7 @@ const READ: readonly Bug[] = [
   {
     id: 'R3',
     what: 'acknowledgements of earlier rounds confirm later reads',
-    patches: [core('reads.ts', '    this.number++\n', '    this.number = 1\n')],
+    patches: [core('leader-reads.ts', '    this.number++\n', '    this.number = 1\n')],
     suites: [READS, RANDOM],
   },
   {
