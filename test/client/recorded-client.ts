@@ -7,8 +7,8 @@ import { testCluster } from '../../src/testing/index.ts'
 
 export const times = (length, make) => Array.from({ length }, (_, nth) => make(nth))
 
-export async function recordedClient(options = {}) {
-  const cluster = await testCluster({ nodes: 1, seed: 1, realTime: false })
+export async function recordedClient(options = {}, nodes = 1) {
+  const cluster = await testCluster({ nodes, seed: 1, realTime: false })
   const ports = memoryPorts(cluster.endpoints, {})!
   const forward = (request) => ports.transport.send(request)
   let inFlight = 0

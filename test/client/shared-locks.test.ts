@@ -159,6 +159,20 @@ test('one aborted waiter keeps a slow batch from being cancelled early', async (
   expect(await holdersOf(world, 5)).toHaveLength(4)
 })
 
+test.each([0, 1])('the others leave a silent node although waiter %i was aborted', async (aborted) => {
+  const world = await recordedClient({}, 3)
+  await world.settle(world.client.delete('opens the session'))
+  const joins = () => world.sent.filter(({ what }) => what === 'lock').map(({ request }) => request.endpoint)
+  world.intercept = ({ request }) => (request.endpoint === joins()[0] ? silence(request) : undefined)
+  const stop = new AbortController()
+  const calls = times(3, (nth) => world.client.lock(`l${nth}`, { signal: nth === aborted ? stop.signal : undefined }))
+  await world.cluster.advance(1)
+  stop.abort()
+  const outcomes = await world.settle(Promise.allSettled(calls))
+  expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(2)
+  expect(joins().slice(1)).not.toContain(joins()[0])
+})
+
 test('otherwise, all waiters leave a silent batch after 250 ms', async () => {
   const world = await recordedClient()
   await joinsInTransit(world, () => undefined)

@@ -37,13 +37,16 @@ export function joinInBatch(
 }
 
 async function send(core: ClientCore, batch: readonly Join[]): Promise<void> {
-  const { name, attempts } = batch[0]!.waiter
+  const sender = batch[0]!.waiter
+  const { name, attempts } = sender
   const body = (): Uint8Array => encodeBatchRequest(batch.map(({ command }) => command))
   const request = batchRequest({ name, kind: 'repeatable', body, parse: (response) => settle(batch, response) })
   try {
     await attempts.send(request, { signal: core.closed, owners: batch.map(({ waiter }) => waiter) })
   } catch (error) {
     const failure = attemptFailureOf(error)
+    // An aborted waiter records no failure, so the others would retry at the same endpoint.
+    if (sender.hasEnded && failure !== undefined) attempts.failed(failure)
     const isRejected =
       failure?.outcome === 'not-applied' && decide('repeatable', failure.kind, 'not-applied') === 'fail'
     for (const { outcome } of batch)
