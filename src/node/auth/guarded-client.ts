@@ -93,6 +93,12 @@ export class GuardedClient {
     return this.#jwt?.isVerifying === true
   }
 
+  /** A JWT that may be valid must not count as anonymous. */
+  get #undecided(): QuorateError | undefined {
+    const rejection = this.#login?.rejection
+    return rejection?.isRetryable === true ? rejection : undefined
+  }
+
   get jwtRejection(): QuorateError | undefined {
     const login = this.#login
     if (login === undefined || this.account !== '') return undefined
@@ -209,7 +215,7 @@ export class GuardedClient {
     this.#checkedAccount = account
     const identity = account === '' ? undefined : this.#jwt?.takeIdentity()
     if (identity !== undefined) this.#context.audit?.onLogin(this.#audited, identity)
-    if (isOpen) return undefined
+    if (isOpen) return auth.mode === 'permissive' && account === '' ? this.#undecided : undefined
     if (account === '') return this.#tokenId === undefined ? unauthenticated() : (this.jwtRejection ?? invalidToken())
     const permissions = auth.permissionsOf(account)
     const missing = required.find((permission) => !permissions.allows(permission))

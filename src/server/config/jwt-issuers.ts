@@ -73,5 +73,6 @@ function issuerOf(value: unknown, directory: string): JwtIssuer {
   // Otherwise the discovery document would decide who receives the token.
   check(tokenFile === undefined || url !== undefined, '"tokenFile" needs a URL in "keys"')
   check(Array.isArray(fields['rules']), '"rules" must be a list')
-  return { issuer, audience, keys: url ?? file, caFile, tokenFile, rules: itemsOf(fields['rules'], 'rule', ruleOf) }
+  const rules = itemsOf(fields['rules'], 'rule', (rule) => ruleOf(rule, issuer))
+  return { issuer, audience, keys: url ?? file, caFile, tokenFile, rules }
 }

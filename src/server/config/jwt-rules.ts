@@ -18,13 +18,22 @@ export interface JwtRule {
 /** These are the same in all tokens of an issuer, or anyone can choose them. */
 const COMMON_CLAIMS = new Set(['iss', 'aud', 'email_verified'])
 
+/** Anyone can obtain a token from these issuers, with any branch or environment. These claims name its owner. */
+const OWNER_CLAIMS: ReadonlyMap<string, readonly string[]> = new Map([
+  [
+    'https://token.actions.githubusercontent.com',
+    ['repository_id', 'repository_owner_id', 'enterprise_id', 'repository', 'repository_owner', 'workflow_ref', 'sub'],
+  ],
+  ['https://gitlab.com', ['project_id', 'namespace_id', 'project_path', 'namespace_path', 'sub']],
+])
+
 export const isAccountName = (name: string): boolean => AUTH_NAME.test(name) && name.length <= AUTH_NAME_LENGTH_MAX
 
 /** The text by which a claim is compared, so that the ID 74 equals "74". Undefined unless the value is a scalar. */
 export const claimText = (value: unknown): string | undefined =>
   typeof value === 'string' || typeof value === 'boolean' || Number.isSafeInteger(value) ? String(value) : undefined
 
-export function ruleOf(value: unknown): JwtRule {
+export function ruleOf(value: unknown, issuer: string): JwtRule {
   const { match = {}, account, stores = [MAIN_STORE] } = fieldsOf(value, ['match', 'account', 'stores'])
   const { prefix, parts } = templateOf(account)
   const conditions = conditionsOf(match)
@@ -32,6 +41,11 @@ export function ruleOf(value: unknown): JwtRule {
   check(
     claims.some((claim) => !COMMON_CLAIMS.has(claim)),
     'it would admit every token of its issuer; add a condition that identifies the caller, such as "match": {"sub": ...}',
+  )
+  const owners = OWNER_CLAIMS.get(issuer)
+  check(
+    owners?.some((claim) => claims.includes(claim)) !== false,
+    `it would admit the jobs of anyone's repository; add a condition on ${owners?.slice(0, 2).join(' or ')}`,
   )
   for (const claim of claims.filter((name) => /mail/i.test(name) && name !== 'email_verified')) {
     check(claim === 'email', `nothing shows that the address in ${claim} is verified; use the claim email, or an ID`)

@@ -18,6 +18,7 @@ export const quoted = (claim: unknown): string => ownText((JSON.stringify(claim)
 export function evaluateClaims(claims: JWTPayload, { audience, rules }: JwtIssuer, nowMs: number): ClaimsResult {
   const { aud, exp, nbf = 0, sub, email, email_verified: isVerified } = claims
   if (![aud].flat().includes(audience)) return { problem: `it has the wrong audience: ${quoted(aud)}` }
+  if ('events' in claims) return { problem: 'it reports an event, such as a logout' }
   if (!Number.isFinite(exp)) return { problem: 'it has no expiry' }
   if (typeof nbf !== 'number' || nbf * 1_000 > nowMs + SKEW_MS)
     return { problem: 'it is not valid yet; check the clocks of its issuer and of this node' }

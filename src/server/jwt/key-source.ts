@@ -22,9 +22,14 @@ export async function readKeys(config: JwtIssuer, signal: AbortSignal): Promise<
   const source = config.keys ?? (await discover(config, signal))
   const { keys } = await readDocument(source, config, signal)
   if (!Array.isArray(keys)) throw new Error(`${source} is not a JSON Web Key Set: it has no list "keys"`)
-  const usable = keys.filter(isObject).filter(({ kty, use = 'sig' }) => KEY_TYPES.has(kty) && use === 'sig')
+  const usable = keys.filter(isObject).filter(isUsable)
   if (usable.some((key) => 'd' in key)) throw new Error(`${source} contains a private key; give it only public keys`)
-  return usable.map((key) => Object.fromEntries(KEY_FIELDS.flatMap((name) => (name in key ? [[name, key[name]]] : []))))
+  return usable.map((key) => Object.fromEntries(KEY_FIELDS.flatMap((name) => (key[name] ? [[name, key[name]]] : []))))
+}
+
+function isUsable(key: JsonObject): boolean {
+  const isText = KEY_FIELDS.flatMap((name) => key[name] ?? []).every((value) => typeof value === 'string')
+  return isText && KEY_TYPES.has(key['kty']) && (key['use'] ?? 'sig') === 'sig'
 }
 
 const isPlain = (url: string): boolean => new URL(url).protocol === 'http:'
@@ -66,6 +71,8 @@ async function download(url: URL, { caFile, tokenFile }: JwtIssuer, signal: Abor
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request.on('response', resolve).on('error', reject)
+      // An upgrade of the protocol causes neither event.
+      request.on('close', () => reject(new Error('the connection closed without a response')))
     })
     if (response.statusCode !== 200) throw new Error(`the response has the status ${response.statusCode}, not 200`)
     const chunks: Buffer[] = []

@@ -5,7 +5,7 @@ import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import { outdatedJwt, rejectedJwt } from '../../node/errors.ts'
 import type { JwtIdentity } from '../../node/jwt-port.ts'
 import { evaluateClaims, quoted } from './claims.ts'
-import type { IssuerKey } from './issuer-keys.ts'
+import type { IssuerKey, IssuerKeys } from './issuer-keys.ts'
 import type { TrustedIssuers } from './trusted-issuers.ts'
 
 const ALGORITHMS = 'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519'.split(' ')
@@ -45,10 +45,11 @@ export class Verifier {
     const keys = this.#issuers.get(parts.claims.iss)
     if (keys === undefined) return untrusted(parts.claims)
     if (keys.config.rules.length === 0) return rejectedJwt('no rule for this store matches it')
-    const isCertain = keys.withId(kid).length > 0 || (await keys.lookFor(kid))
-    const candidates = keys.withId(kid)
-    for (const key of candidates) if (await this.#isSignedWith(key, token)) return this.evaluate(token, key)
-    if (candidates.length > 0) return rejectedJwt('its signature is not valid')
+    const known = await this.#check(token, kid, keys)
+    if (known !== undefined) return known
+    const isCertain = await keys.lookFor(kid)
+    const found = await this.#check(token, kid, keys)
+    if (found !== undefined) return found
     // Many clients give up after a 401, so only current keys may cause one.
     return isCertain ? outdatedJwt('token-key-unknown') : undecided("it does not have the issuer's current keys")
   }
@@ -65,13 +66,15 @@ export class Verifier {
     return { ...result, key, identity: { issuer: keys.config.issuer, subject } }
   }
 
-  #isSignedWith({ select }: IssuerKey, token: string): Promise<boolean> {
-    return this.#signatures
-      .run(() => compactVerify(token, select, { algorithms: ALGORITHMS }))
-      .then(
-        () => true,
-        () => false,
-      )
+  /** Returns undefined if the token may have a key that this node does not know. */
+  async #check(token: string, id: string | undefined, keys: IssuerKeys): Promise<TokenVerdict | undefined> {
+    const candidates = keys.withId(id)
+    for (const key of candidates) {
+      const verify = (): Promise<unknown> => compactVerify(token, key.select, { algorithms: ALGORITHMS })
+      const [{ status }] = await Promise.allSettled([this.#signatures.run(verify)])
+      if (status === 'fulfilled') return this.evaluate(token, key)
+    }
+    return candidates.length === 0 || id === undefined ? undefined : rejectedJwt('its signature is not valid')
   }
 }
 

@@ -69,6 +69,16 @@ describe('the file', () => {
     ...[[], 'main', ['orders.1'], [1]].map((stores) => [{ ...RULE, stores }, '"stores" must be a list']),
   ])('cannot have the rule %j', (rule, message) => expect(() => parse({ rules: [RULE, rule] })).toThrow(message))
 
+  it.each([
+    ['https://token.actions.githubusercontent.com', 'repository_id'],
+    ['https://gitlab.com', 'project_id'],
+  ])('must name the repository for %s', (issuer, id) => {
+    for (const rule of [{ match: { ref: 'main' }, account: 'deploy' }, { account: 'ci.{environment}' }]) {
+      expect(() => parse({ issuer, rules: [rule] })).toThrow(`anyone's repository; add a condition on ${id} or `)
+      expect(parse({ issuer, rules: [{ ...rule, match: { ...rule.match, [id]: 1 } }] })).toHaveLength(1)
+    }
+  })
+
   it('gives each template a prefix of its own', () => {
     const inOne = (...accounts) => parse({ rules: rulesOf(accounts) })
     const inTwo = (a, b) => parse({ rules: rulesOf([a]) }, { issuer: 'https://b.test', rules: rulesOf([b]) })

@@ -11,6 +11,7 @@ import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { until } from '../../support/real-cluster.ts'
 import { AUDIENCE, newKey, nowS, RULES, startIssuer } from './issuer.ts'
 
+const UPGRADE = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: other\r\n\r\n'
 const base64 = (value) => Buffer.from(JSON.stringify(value)).toString('base64url')
 const outcomeOf = ({ rejection, account }) => (rejection ? `${rejection.status} ${rejection.message}` : account)
 
@@ -83,6 +84,7 @@ describe('a token', () => {
       [sign({ nbf: nowS() + 3_600 }), 'not valid yet'],
       [sign({ secret_claim: undefined }), 'no rule for this store matches the subject "web"'],
       [sign({}, key, { typ: 'logout+jwt' }), 'its type "logout+jwt" is not a login'],
+      [sign({ events: {} }), 'it reports an event'],
       [sign({}, key, { crit: ['b64'], b64: true }), 'malformed'],
       [sign({}, key, { kid: 7 }), 'malformed'],
       [sign({}, forger, { jwk: forger.jwk, jku: `${issuer.url}/forged` }), 'its signature is not valid'],
@@ -109,6 +111,8 @@ describe('a token', () => {
   it('needs no key ID if the issuer has one key', async () => {
     const issuer = await startIssuer()
     const { check, changeAfter } = await open(issuer)
+    expect(await check(issuer.sign({}, undefined, { kid: undefined }))).toBe('app.web')
+    issuer.keys = [await newKey()]
     expect(await check(issuer.sign({}, undefined, { kid: undefined }))).toBe('app.web')
     issuer.keys.push(await newKey())
     await changeAfter(300_000)
@@ -257,6 +261,18 @@ describe('the keys', () => {
     expect(issuer.requests).toEqual([])
   })
 
+  it.each(['kty', 'kid', 'alg', 'use', 'key_ops', 'crv', 'n', 'e', 'x', 'y'])(
+    'may have anything in %s',
+    async (field) => {
+      const issuer = await startIssuer()
+      const [{ jwk }] = issuer.keys
+      const values = ['7', 'null', '{}', '[]', '["a"]', '"a"', '['.repeat(20_000) + ']'.repeat(20_000)]
+      const others = values.map((value) => JSON.stringify({ ...jwk, [field]: 'VALUE' }).replace('"VALUE"', value))
+      issuer.trust({ keys: issuer.write('keys.json', `{"keys":[${others.join()},${JSON.stringify(jwk)}]}`) })
+      expect(await (await open(issuer)).check(issuer.sign())).toBe('app.web')
+    },
+  )
+
   it.each([
     ['another issuer', { discovery: { issuer: 'https://other.test' } }, 'names another issuer: "https://other.test"'],
     ['a path', { discovery: { jwks_uri: '/etc/keys.json' } }, 'no HTTPS URL in jwks_uri'],
@@ -264,6 +280,7 @@ describe('the keys', () => {
     ['a page', { respond: (_, response) => response.end('<html>') }, 'cannot be read as JSON'],
     ['null', { respond: (_, response) => response.end('null') }, 'names another issuer: none'],
     ['a huge response', { respond: (_, response) => response.end(' '.repeat(1_048_577)) }, 'larger than 1 MiB'],
+    ['an upgrade', { respond: ({ socket }) => socket.write(UPGRADE) }, 'closed without a response'],
     ['a reset', { respond: (request) => request.socket.destroy() }, 'socket hang up'],
   ])('are not taken from %s', async (_, changes, reason) => {
     const issuer = Object.assign(await startIssuer(), changes)

@@ -126,7 +126,7 @@ it('says why in the 401, in auth self and in the table of callers, and logs no t
 })
 
 it('responds with 503 if it cannot decide, and prefers a stored token', async () => {
-  const { issuer, send, adminToken } = await start(async (one) => one.sign({}, await newKey()))
+  const { issuer, send, admin, adminToken } = await start(async (one) => one.sign({}, await newKey()))
   await send(issuer.sign(), 'GET', '/v1/status')
   issuer.goDown()
   for (const path of ['/v1/kv/key', '/v1/auth/self']) {
@@ -134,6 +134,11 @@ it('responds with 503 if it cannot decide, and prefers a stored token', async ()
     expect([response.status, await response.json()]).toMatchObject([503, { code: 'NOT_READY', retryable: true }])
   }
   expect(await (await send(adminToken, 'GET', '/v1/auth/self')).json()).toMatchObject({ account: 'admin' })
+  const statusOf = async (...token) => (await send(issuer.sign(...token), 'PUT', '/v1/kv/key')).status
+  await admin.auth.change({ mode: 'permissive' })
+  expect([await statusOf({}, await newKey()), await statusOf({ aud: 'other' })]).toEqual([503, 201])
+  await admin.auth.change({ mode: 'off' })
+  expect(await statusOf({}, await newKey())).toBe(200)
 })
 
 it.each([
