@@ -385,6 +385,12 @@ export interface LogCopy {
   readonly clusterTimeMs: number
 }
 
+export interface AbandonedLock {
+  readonly name: KeyString
+  /** The owner of its current holder, if that is known. */
+  readonly holder?: string | undefined
+}
+
 /** A client's token as the node sees it. The token itself never leaves the front end. */
 export interface TokenCredentials {
   readonly tokenId: string
@@ -523,8 +529,8 @@ export interface NodeOperations {
   leaseHasKeys(lease: LeaseId): boolean
   /** Whether the transactions that read this key first take turns at this node. */
   isContended(key: KeyString): boolean
-  /** The name of the lock whose queue a waiter would leave with this command, if any. */
-  abandonedLockOf(command: ClientCommand): KeyString | undefined
+  /** The lock whose queue a waiter would leave with this command, if any. */
+  abandonedLockOf(command: ClientCommand): AbandonedLock | undefined
   /** Digest of the live state at `appliedIndex`. */
   digest(): {
     readonly digest: string

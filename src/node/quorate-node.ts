@@ -230,7 +230,7 @@ export class QuorateNode implements facade.NodeOperations {
     return this.#services.contendedKeys.has(key)
   }
 
-  abandonedLockOf(command: ClientCommand): KeyString | undefined {
+  abandonedLockOf(command: ClientCommand): facade.AbandonedLock | undefined {
     return abandonedLockOf(this.#driver.applier.coordination, command)
   }
 

@@ -124,7 +124,7 @@ export class RequestContext implements facade.NodeWithValues {
   }
 
   /** No permission is checked, because it is only reported to administrators. */
-  abandonedLockOf(command: ClientCommand): KeyString | undefined {
+  abandonedLockOf(command: ClientCommand): facade.AbandonedLock | undefined {
     return this.#node.abandonedLockOf(command)
   }
 

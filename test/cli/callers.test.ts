@@ -147,13 +147,18 @@ it('shows keys, names and messages only to an administrator, as text, and never 
 
 it('lists the locks that an account may use, and counts those who gave up', async () => {
   const [holder, waiter] = [clientOf('shop'), clientOf('shop', { name: 'impatient' })]
-  const [open] = [await holder.lock('shop/open'), await holder.lock(`shop/closed${ESCAPE}`)]
+  const [open] = [await holder.lock('shop/open', { owner: 'slow' }), await holder.lock(`shop/closed${ESCAPE}`)]
   open.signal.addEventListener('abort', () => {})
   await expect(waiter.lock('shop/open', { waitMs: 0 })).rejects.toMatchObject({ code: 'LOCKED' })
   expect(await rowOf('impatient')).toMatchObject({ failures: 0 })
   await expect(waiter.lock('shop/open', { waitMs: 100 })).rejects.toMatchObject({ code: 'LOCKED' })
-  const gaveUp = { code: 'LOCKED', detail: expect.stringContaining('"shop/open"') }
+  const gaveUp = { code: 'LOCKED', detail: expect.stringMatching(/"shop\/open", which "slow.*" held/) }
   expect(await until('it is counted', async () => (await rowOf('impatient')).lastFailure)).toMatchObject(gaveUp)
+
+  const body = JSON.stringify({ ttl: '10s', wait: '50ms' })
+  const headers = { authorization: `Bearer ${tokens.shop}`, 'quorate-client': 'curl' }
+  expect((await fetch(`${cluster.urls[0]}/v1/locks/shop/open`, { method: 'POST', headers, body })).status).toBe(423)
+  expect(await until('it is counted', async () => (await rowOf('curl'))?.lastFailure)).toMatchObject(gaveUp)
 
   const waiting = clientOf('admin').lock('shop/open')
   await until('it waits', async () => (await json('admin', 'locks')).locks[0].waiters[0]?.account === 'admin')
@@ -184,4 +189,19 @@ it('names older and unreachable members as missing', async () => {
   expect(String(stdout)).toMatch(/n2, which runs an older release\nmissing: callers of n3, which is unreachable\n$/)
   expect(exitCode).toBe(0)
   expect(await clients(n2.url)).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('upgraded member') })
+})
+
+const read = (node) => fetch(`${node.url}/v1/status`, { headers: { 'quorate-client': `of-${node.name}` } })
+
+it('also asks a member that is cut off from its peers', async () => {
+  const split = await RealCluster.start({ bin: LOCAL })
+  onTestFinished(() => split.close())
+  const alone = split.nodes[2]
+  await alone.stop()
+  alone.start([], { QUORATE_PEER_SECRET: 'x'.repeat(64) })
+  for (const node of split.nodes) await until('it responds', () => read(node).catch(() => false))
+  const { stdout } = await run(['clients', '--json', '--endpoints', split.urls.join(), '--timeout', '60s'])
+  const { clients, missing } = JSON.parse(String(stdout))
+  const names = clients.map(({ name }) => name).filter((name) => name?.startsWith('of-'))
+  expect([names.sort(), missing]).toEqual([['of-n1', 'of-n2', 'of-n3'], []])
 })

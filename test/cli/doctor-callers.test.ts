@@ -156,3 +156,34 @@ it('a duration is rounded down', () => {
   const seconds = [0.9, 119, 120, 7_199, 7_200, 172_799, 172_800]
   expect(seconds.map((count) => shortDuration(count * 1_000)).join(' ')).toBe('0s 119s 2m 119m 2h 47h 2d')
 })
+
+const findingsOf = (facts) => callers(viewOf({ n1: { failures: [series(facts)] } }))
+
+describe('causes that look like others', () => {
+  it('a node without CPU time is not told to replace its disk first', () => {
+    const slow = [{ part: 'disk', detail: 'a sync takes 800 ms' }]
+    const remedyAt = (delay) =>
+      slowness({ answering: [{ status: { name: 'n1', slow }, samples: { mean: () => delay } }] })[0].remedy
+    expect([remedyAt(0.05), remedyAt(0.051)]).toEqual([
+      expect.stringMatching(/^check the device/),
+      expect.stringMatching(/^first give it more CPU time; if this remains: check the device/),
+    ])
+  })
+
+  it('a partitioned member is not to be started or replaced', () => {
+    const cluster = { tolerance: 0, members: [{ name: 'n2', kind: 'voter', reachable: false, url: null }] }
+    expect(members({ ...viewOf({}), cluster })[0].remedy).toMatch(/^it is running/)
+    expect(members({ answering: [], cluster })[0].remedy).toMatch(/^start it/)
+  })
+
+  it('two lost leases are a note, and the retries during a bootstrap are none', () => {
+    const lost = { cause: 'request', code: 'LEASE_NOT_FOUND' }
+    expect(findingsOf({ ...lost, count: 1 })).toEqual([])
+    expect(findingsOf({ ...lost, count: 2 })).toMatchObject([
+      { level: 'note', remedy: expect.stringContaining('loop') },
+    ])
+    const early = { code: 'NOT_READY', tokenId: 'a', account: undefined, ongoing: false }
+    const counts = [{}, { ongoing: true }, { account: 'shop' }, { code: 'NO_LEADER' }, { tokenId: undefined }]
+    expect(counts.map((facts) => findingsOf({ ...early, ...facts }).length)).toEqual([0, 1, 1, 1, 1])
+  })
+})

@@ -1,5 +1,6 @@
 // What the commands say about a cluster that accepts JWTs.
 import { expect, it, onTestFinished } from 'vitest'
+import { faults } from '../../src/cli/doctor/checks/faults.ts'
 import { directoryWith } from '../mapreduce/temp-directory.ts'
 import { RULES, startIssuer } from '../server/jwt/issuer.ts'
 import { LOCAL, RealCluster } from '../support/real-cluster.ts'
@@ -39,4 +40,11 @@ it('reports unreadable keys, other rules and an older member, and prints the fla
     exitCode: 1,
     stderr: expect.stringContaining('its account app.new does not exist'),
   })
+})
+
+it('reports an invalid file as a problem', () => {
+  const members = [{ name: 'n1', faults: [{ kind: 'invalid-issuers', reason: 'a mistake' }] }]
+  expect(faults({ answering: [{ diagnostics: { members } }] })).toMatchObject([
+    { level: 'problem', what: expect.stringContaining('n1 ignores its JWT issuers file'), why: 'a mistake' },
+  ])
 })

@@ -62,9 +62,9 @@ accounts:
   # A Secret with the key admin-token.
   existingSecret: ''
 
-# Lets pods, CI jobs and people log in with a JWT. Running pods reload both values.
+# Lets pods, CI jobs and people log in with a JWT. After each change, run quorate doctor.
 jwt:
-  # The content of --jwt-issuers-file. With tokenFile: token and caFile: ca.crt, the pods read the API server's keys.
+  # The content of --jwt-issuers-file. The chart provides the files token and ca.crt for the API server's keys.
   issuers: []
   # The key sets and CAs that the issuers name, by file name.
   files: {}

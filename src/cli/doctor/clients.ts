@@ -15,7 +15,7 @@ const REQUEST = readRequest('clients', '/v1/clients', parserOf(ClientsAnswer), {
 
 export const clients = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
-    const found = await readCallers(context, options)
+    const found = await withPartitioned(await readCallers(context, options), context, options)
     await (options.json === true ? writeJson(io, found) : write(io.stdout, describe(found)))
     return EXIT.ok
   })
@@ -31,6 +31,30 @@ async function readCallers(context: CommandContext, options: CommonOptions): Pro
     }
   const hint = 'pass an upgraded member in --endpoints'
   throw new CommandFailure('NOT_FOUND', EXIT.notApplied, 'the nodes run a release that does not list its callers', hint)
+}
+
+/** A member that is cut off from its peers has the callers that matter most, and may still respond to this command. */
+async function withPartitioned(
+  first: ClusterCallers,
+  context: CommandContext,
+  options: CommonOptions,
+): Promise<ClusterCallers> {
+  if (first.missing.every(({ reason }) => reason !== 'unreachable')) return first
+  // An endpoint that fails leaves its member among the missing ones.
+  const responses = await Promise.allSettled(context.endpoints.map((url) => readRoute(context, options, REQUEST, url)))
+  return responses.reduce((found, other) => (other.status === 'fulfilled' ? joined(found, other.value) : found), first)
+}
+
+/** Adds the callers of the members that only `other` has reached. */
+function joined(found: ClusterCallers, other: ClusterCallers): ClusterCallers {
+  const isAdded = (node: string): boolean =>
+    found.missing.some(({ name, reason }) => name === node && reason === 'unreachable') &&
+    other.missing.every(({ name }) => name !== node)
+  const rows = other.clients.filter(({ nodes }) => nodes.some(isAdded))
+  // The counts of such a row would overlap with one that is already there.
+  if (rows.some(({ nodes }) => !nodes.every(isAdded))) return found
+  const all = [...found.clients, ...rows].sort((a, b) => b.reads + b.writes - a.reads - a.writes)
+  return { ...found, clients: all, total: all.length, missing: found.missing.filter(({ name }) => !isAdded(name)) }
 }
 
 const ago = (ms: number): string => `${shortDuration(ms)} ago`
@@ -69,7 +93,8 @@ export function describe({ clients: callers, missing, detailed }: ClusterCallers
     'Reads, writes and failures are those of the last 10 minutes.',
     ...(detailed ? [] : ['Token IDs, names, keys and error messages need the admin permission.']),
     ...missing.map(
-      ({ name, reason }) => `missing: callers of ${name}, which ${MISSING[reason] ?? `reports ${reason}`}`,
+      ({ name, reason }) =>
+        `missing: ${reason === 'table-full' ? 'some ' : ''}callers of ${name}, which ${MISSING[reason] ?? `reports ${reason}`}`,
     ),
   ]
   const heads = columns.map(([head]) => head)

@@ -51,7 +51,7 @@ export function describe(locks: readonly ListedLock[], connection: ConnectionFla
   const details = locks
     .filter(({ waiting, possiblyWaitsFor }) => waiting > 0 || possiblyWaitsFor !== undefined)
     .flatMap((lock) => detailsOf(lock, byName).concat(`  to release it: ${release(lock.holder.lease)}`, ''))
-  const lines = [...details, `To release a lock: ${release(locks.length === 1 ? locks[0]!.holder.lease : 'LEASE')}`]
+  const lines = [...details, `To release a lock: ${release('LEASE')}`]
   return `${tableText(HEAD, rows)}\n${lines.map(printable).join('\n')}\n${RISK}\n`
 }
 

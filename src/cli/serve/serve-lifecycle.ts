@@ -82,7 +82,7 @@ class Lifecycle {
     host.on('unhandledRejection', (reason) => this.#exitWithError(reason, 'unhandled rejection: stopping'))
     for (const signal of SIGNALS) host.on(signal, () => this.#stop(signal))
     host.on('SIGHUP', () => {
-      nodeLog.log.info('SIGHUP: reopening any audit file and reloading any certificates')
+      nodeLog.log.info('SIGHUP: reopening any audit file and reloading any certificates and JWT issuers')
       notify?.('reload')
     })
     if (host.send === undefined) return true

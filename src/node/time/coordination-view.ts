@@ -3,8 +3,7 @@
 import type { ClientCommand, LeaseId } from '../../api/commands.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import type { HeldLockState, LiveQueueEntry } from '../../kv/types.ts'
-import type { KeyString } from '../../lib/bytes.ts'
-import type { NodeLeaseInfo, NodeLeaseSummary, CoordinationView, LockSummary } from '../facade.ts'
+import type { AbandonedLock, NodeLeaseInfo, NodeLeaseSummary, CoordinationView, LockSummary } from '../facade.ts'
 import { possibleChains } from './lock-chains.ts'
 import type { LockTimes } from './lock-times.ts'
 
@@ -79,13 +78,15 @@ function summariesOf(
   })
 }
 
-/** The name of the lock whose queue a waiter leaves with this command, if any. */
-export function abandonedLockOf(coordination: CoordinationState, command: ClientCommand): KeyString | undefined {
+/** The lock whose queue a waiter leaves with this command, if any. */
+export function abandonedLockOf(coordination: CoordinationState, command: ClientCommand): AbandonedLock | undefined {
   const entry =
     command.op === 'lease-revoke'
       ? coordination.liveEntryOf(command.lease)
       : command.op === 'unlock'
         ? coordination.liveQueue(command.kind, command.name).find(({ token }) => token === command.token)
         : undefined
-  return entry?.kind === 'lock' && coordination.liveQueue('lock', entry.name)[0] !== entry ? entry.name : undefined
+  if (entry?.kind !== 'lock') return undefined
+  const [holder] = coordination.liveQueue('lock', entry.name)
+  return holder === entry ? undefined : { name: entry.name, holder: holder?.owner }
 }

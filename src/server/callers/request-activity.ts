@@ -5,7 +5,7 @@ import type { ClientCommand, TxnOperation } from '../../api/commands.ts'
 import { isKeyCommand } from '../../api/operations/table.ts'
 import { REJECTIONS } from '../../api/rejections.ts'
 import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
-import type { NodeOperations } from '../../node/facade.ts'
+import type { AbandonedLock, NodeOperations } from '../../node/facade.ts'
 import type { RequestAccess, RequestCounts, RequestFailure } from './caller-record.ts'
 import type { CallerTable } from './caller-table.ts'
 import type { Sender } from './sender.ts'
@@ -62,11 +62,11 @@ export class RequestActivity {
     if (!isResult) this.#fail({ code, detail })
   }
 
-  gaveUpOn(lock: KeyString): void {
-    this.#fail({
-      code: 'LOCKED',
-      detail: `It stopped waiting for the lock ${JSON.stringify(keyToBytes(lock).toString())}.`,
-    })
+  /** Names the holder, because a busy lock has another one by the time that somebody looks. */
+  gaveUpOn({ name, holder }: AbandonedLock): void {
+    const lock = JSON.stringify(keyToBytes(name).toString())
+    const heldBy = holder ? `, which ${JSON.stringify(holder)} held` : ''
+    this.#fail({ code: 'LOCKED', detail: `It stopped waiting for the lock ${lock}${heldBy}.` })
   }
 
   #fail(failure: RequestFailure): void {

@@ -70,6 +70,7 @@ function conditionsOf(match: unknown): Map<string, string> {
         text !== undefined && text !== '',
         `the value of ${claim} must be a string that is not empty, a boolean, or an integer below 2^53. For several values, write several rules; for a nested claim, join the names with a slash`,
       )
+      check(!text.includes('*'), `the value of ${claim} has a *, but values are compared exactly`)
       return [claim, text]
     }),
   )

@@ -27,8 +27,7 @@ export interface KeyListener {
 }
 
 export class IssuerKeys {
-  /** Its owner may replace it with one that has the same issuer and the same `keys`. */
-  config: JwtIssuer
+  readonly config: JwtIssuer
   /** Why the latest read has failed, if it has. */
   failure: string | undefined
   readonly #listener: KeyListener
@@ -61,9 +60,9 @@ export class IssuerKeys {
   }
 
   /** Reads a file at every call, and a URL if its keys are old or the latest read has failed. */
-  poll(isForced: boolean): void {
+  poll(): void {
     const isFile = this.config.keys !== undefined && !isUrl(this.config.keys)
-    if (!isForced && !isFile && this.failure === undefined && performance.now() < this.#dueAtMs) return
+    if (!isFile && this.failure === undefined && performance.now() < this.#dueAtMs) return
     this.#missingIds.clear()
     void this.#read()
   }

@@ -9,7 +9,7 @@ import { messageOf } from '../../lib/errors.ts'
 import { readSecretFile } from '../../secret-files.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { readSmallFile, replaceSmallFile } from '../../storage/small-file.ts'
-import { parseJwtIssuers, type JwtIssuer } from '../config/jwt-issuers.ts'
+import { isUrl, parseJwtIssuers, type JwtIssuer } from '../config/jwt-issuers.ts'
 import { IssuerKeys, type KeyListener } from './issuer-keys.ts'
 
 const POLL_MS = 10_000
@@ -22,10 +22,8 @@ export interface TrustedIssuersOptions {
   readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>
 }
 
-/** By `sourceOf`. */
-type SavedKeys = Readonly<Record<string, readonly JWK[]>>
-
-const sourceOf = ({ issuer, keys }: JwtIssuer): string => JSON.stringify([issuer, keys])
+/** By issuer. */
+type SavedKeys = ReadonlyMap<unknown, readonly JWK[]>
 
 export class TrustedIssuers {
   /** Increases whenever the rules or the keys change. */
@@ -39,7 +37,7 @@ export class TrustedIssuers {
   #loaded = ''
   /** Why the file was rejected at the latest poll, if it was. */
   #problem: string | undefined
-  #saved: SavedKeys = {}
+  #saved: SavedKeys = new Map()
   /** Polls and saves run one at a time. */
   #work = Promise.resolve()
   #timer: NodeJS.Timeout | undefined
@@ -52,7 +50,7 @@ export class TrustedIssuers {
   static async open(options: TrustedIssuersOptions): Promise<TrustedIssuers> {
     const issuers = new TrustedIssuers(options)
     try {
-      issuers.#saved = ((await readSmallFile(nodeFileSystem, options.savedKeysFile)) ?? {}) as SavedKeys
+      issuers.#saved = new Map((await readSmallFile(nodeFileSystem, options.savedKeysFile)) as SavedKeys | undefined)
     } catch (error) {
       options.logger.warn(`ignoring the saved keys of the JWT issuers: ${messageOf(error)}`)
     }
@@ -108,26 +106,29 @@ export class TrustedIssuers {
         logger.error(`ignoring the JWT issuers file and keeping the previous rules: ${messageOf(error)}`)
       this.#problem = messageOf(error)
     }
-    for (const keys of this.#issuers.values()) if (keys.config.rules.length > 0) keys.poll(isForced)
+    for (const keys of this.#issuers.values()) if (keys.config.rules.length > 0) keys.poll()
   }
 
   #use(issuers: readonly JwtIssuer[]): void {
     const { store, logger } = this.#options
-    const unused = new Map(Array.from(this.#issuers.values(), (keys) => [sourceOf(keys.config), keys]))
+    const previous = this.#issuers
     this.#issuers = new Map(
-      issuers.map((issuer) => {
-        const config = { ...issuer, rules: issuer.rules.filter(({ stores }) => stores.includes(withoutShard(store))) }
-        const source = sourceOf(config)
-        const keys = unused.get(source) ?? new IssuerKeys(config, this.#saved[source] ?? [], this.#listener)
-        unused.delete(source)
-        keys.config = config
-        return [config.issuer, keys]
+      issuers.map(({ rules, ...fields }) => {
+        const config = { ...fields, rules: rules.filter(({ stores }) => stores.includes(withoutShard(store))) }
+        // The last good keys also outlast a change of their source, which may be a mistake.
+        const known = previous.get(config.issuer)?.all ?? this.#saved.get(config.issuer) ?? []
+        return [config.issuer, new IssuerKeys(config, known, this.#listener)]
       }),
     )
-    for (const keys of unused.values()) keys.close()
+    for (const keys of previous.values()) keys.close()
+    if ([...this.#saved.keys()].some((issuer) => !this.#issuers.has(issuer))) this.#listener.onKeys()
     this.#loaded = JSON.stringify(issuers)
     // The paths may differ between machines.
-    const shared = issuers.map(({ issuer, audience, rules }) => JSON.stringify([issuer, audience, rules])).sort()
+    const shared = issuers
+      .map(({ issuer, audience, keys = '', rules }) =>
+        JSON.stringify([issuer, audience, isUrl(keys) ? keys : '', rules]),
+      )
+      .sort()
     this.digest = createHash('sha256').update(shared.join()).digest('hex').slice(0, 8)
     this.generation++
     logger.info({ issuers: issuers.map(({ issuer }) => issuer), rules: this.digest }, 'loaded the JWT issuers file')
@@ -136,7 +137,7 @@ export class TrustedIssuers {
   readonly #listener: KeyListener = {
     onKeys: () => {
       this.generation++
-      this.#saved = Object.fromEntries(Array.from(this.#issuers.values(), (keys) => [sourceOf(keys.config), keys.all]))
+      this.#saved = new Map(Array.from(this.#issuers, ([issuer, keys]) => [issuer, keys.all]))
       this.#enqueue(() => this.#save())
     },
     onFailure: (issuer, failure) => {
@@ -148,7 +149,7 @@ export class TrustedIssuers {
 
   async #save(): Promise<void> {
     const { savedKeysFile, logger } = this.#options
-    await replaceSmallFile(nodeFileSystem, savedKeysFile, this.#saved).catch((error: unknown) =>
+    await replaceSmallFile(nodeFileSystem, savedKeysFile, [...this.#saved]).catch((error: unknown) =>
       logger.warn(`cannot save the keys of the JWT issuers, so a restart starts with older ones: ${messageOf(error)}`),
     )
   }

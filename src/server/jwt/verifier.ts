@@ -23,7 +23,10 @@ export interface MatchedToken {
 export type TokenVerdict = MatchedToken | QuorateError
 
 export const undecided = (reason: string): QuorateError =>
-  new QuorateError('NOT_READY', `This node cannot verify the JWT yet: ${reason}. Retry shortly.`)
+  new QuorateError(
+    'NOT_READY',
+    `This node cannot verify the JWT yet: ${reason}. Retry, and run quorate doctor if this persists.`,
+  )
 
 export class Verifier {
   readonly #issuers: TrustedIssuers

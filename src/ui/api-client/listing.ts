@@ -1,8 +1,8 @@
 // API calls for paginated key listings: the contents of a folder, and search results.
 import { fromBase64url, keyOfDocument, keyOfText, toBase64url, type UiKey } from '../model/key-names.ts'
 import { previewOf, attributionOf, type Attribution, type AttributionJson, type ValueJson } from '../model/history.ts'
-import type { KeyScope } from '../model/grants.ts'
-import { readScopes } from './account.ts'
+import { readableScopes, type KeyScope } from '../model/grants.ts'
+import { readScopes, readSelf } from './account.ts'
 import { readJson } from './health.ts'
 import { json, isNodeStatus } from './request.ts'
 
@@ -68,8 +68,10 @@ interface PageOptions {
  */
 export async function listPage(prefix: UiKey, signal: AbortSignal, options: PageOptions): Promise<KeyListPage> {
   try {
+    await checkEarlierDenial(prefix, signal)
     return await readPage({ name: prefix, isKey: false }, signal, options)
   } catch (error) {
+    if (isNodeStatus(error, 403)) denied = { prefix, error }
     const rows: KeyListRow[] = []
     for (const scope of await readableParts(error, prefix, signal)) {
       if (scope.isKey) rows.push(...(await readPage(scope, signal)).rows)
@@ -77,6 +79,18 @@ export async function listPage(prefix: UiKey, signal: AbortSignal, options: Page
     }
     return { rows, cursor: undefined }
   }
+}
+
+/** The latest listing that was denied. */
+let denied: { readonly prefix: UiKey; readonly error: unknown } | undefined
+
+/** Repeats a denial while it applies, because `doctor` would report a page that keeps being denied. */
+async function checkEarlierDenial(prefix: UiKey, signal: AbortSignal): Promise<void> {
+  if (denied?.prefix !== prefix) return
+  const { error } = denied
+  const { mode, grants = [] } = await readSelf(signal)
+  const isReadable = readableScopes(grants, '').some(({ name, isKey }) => !isKey && prefix.startsWith(name))
+  if (mode === 'enforce' && !isReadable) throw error
 }
 
 /** Rethrows the error of a listing, unless a permission was missing and parts of the prefix are readable. */

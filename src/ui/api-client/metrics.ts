@@ -9,7 +9,7 @@ const READINGS_MAX = 300
 
 export const readings = new Observable<readonly MetricsReading[]>([])
 
-/** How long to wait before requesting /metrics again after a 4xx response. */
+/** How long to wait before requesting /metrics again after a 4xx response other than 403. */
 const REJECTED_RETRY_MS = 60_000
 let retryAtMs = 0
 
@@ -19,7 +19,8 @@ async function readMetrics(signal: AbortSignal): Promise<ScrapedMetrics | undefi
     return parseMetrics(await (await request('/metrics', { signal })).text())
   } catch (error) {
     if (!(error instanceof RequestError) || error.status < 400 || error.status >= 500) throw error
-    retryAtMs = Date.now() + REJECTED_RETRY_MS
+    // Further requests would make this page a caller that keeps being denied.
+    retryAtMs = error.status === 403 ? Infinity : Date.now() + REJECTED_RETRY_MS
     return undefined
   }
 }
@@ -41,6 +42,7 @@ async function add({ status, cluster, failure }: PolledHealth, signal: AbortSign
 
 /** Takes one reading after each health poll. Returns a function that stops the readings. */
 export function pollMetrics(): () => void {
+  retryAtMs = 0
   const controller = new AbortController()
   const end = health.subscribe((polled) => void add(polled, controller.signal))
   return () => {

@@ -86,7 +86,7 @@ function CallerRow({ caller }: { caller: CallerActivity }) {
       ${hint(name)}${hint(tokenId && `token ${tokenId}`)}
     </td>
     <td>
-      ${label('connections')}${`${count(caller.connections)} to ${nodes.join(', ')}`}
+      ${label('connections')}${`${count(caller.connections)} (${nodes.join(', ')})`}
       ${watches > 0 && hint(watches === 1 ? '1 watch' : `${count(watches)} watches`)}
     </td>
     <td>${label('reads')}${count(caller.reads)}</td>

@@ -107,7 +107,7 @@ export function Locks() {
         title="Locks and elections"
         caveat=${isFiltered ? 'Without the admin permission, you see only the names that you may lock.' : undefined}
         columns=${['Name', 'Holder', 'Held at least', 'Queue', 'Expiry', '']}
-        rows=${locks.map((lock) => html`<${LockRow} key=${lock.holder.token} lock=${lock} isWanted=${prefix !== '' && keyOfDocument(lock.name, lock.name64) === prefix} />`)}
+        rows=${locks.map((lock) => html`<${LockRow} key=${lock.holder.token} lock=${lock} isForeign=${isFiltered && lock.account === undefined} isWanted=${prefix !== '' && keyOfDocument(lock.name, lock.name64) === prefix} />`)}
       />
       <${Table}
         title="Leases with keys"
@@ -160,14 +160,14 @@ async function confirmAndDelete(path: string, question: Parameters<typeof confir
 const Holder = ({ contender: { owner, token, account, waitedMs } }: { contender: Contender }) => html`
   <span title=${owner}>${holderOf(owner) || html`<span class="hint">unnamed</span>`}</span>
   <span class="hint number">token ${count(token)}</span>
-  ${account !== undefined && html`<span class="hint">${` account ${account}`}</span>`}
-  ${waitedMs !== undefined && html`<span class="hint">${` has waited at least ${duration(waitedMs)}`}</span>`}
+  ${account !== undefined && html`<span class="hint">${`, account ${account}`}</span>`}
+  ${waitedMs !== undefined && html`<span class="hint">${`, has waited at least ${duration(waitedMs)}`}</span>`}
 `
 
 const chainText = ({ name, name64, waitedMs }: NonNullable<ListedLock['possiblyWaitsFor']>): string =>
   `Possible chain: its process has waited at least ${duration(waitedMs)} for ${labelOf(keyOfDocument(name, name64))}. That may be an unrelated caller.`
 
-function LockRow({ lock, isWanted }: { lock: ListedLock; isWanted: boolean }) {
+function LockRow({ lock, isForeign, isWanted }: { lock: ListedLock; isForeign: boolean; isWanted: boolean }) {
   const { kind, name, name64, holder, account, heldMs, waiting, waiters, possiblyWaitsFor, remainingMs } = lock
   const [queue, setQueue] = useState<readonly Contender[]>()
   const key: UiKey = keyOfDocument(name, name64)
@@ -207,7 +207,7 @@ function LockRow({ lock, isWanted }: { lock: ListedLock; isWanted: boolean }) {
         ${(queue ?? waiters?.slice(0, 1))?.map((contender) => html`<div><${Holder} contender=${waiters?.find(({ token }) => token === contender.token) ?? contender} /></div>`)}
       </td>
       <td><${TimeLeft} ms=${remainingMs} /></td>
-      <td class="end"><button type="button" onClick=${release}>Release</button></td>
+      <td class="end">${!isForeign && html`<button type="button" onClick=${release}>Release</button>`}</td>
     </tr>
   `
 }

@@ -7,6 +7,7 @@ import { navigate, route } from '../components/router.ts'
 import { readScopes, readSelf } from '../api-client/account.ts'
 import { isLoginNeeded, token } from '../api-client/request.ts'
 
+const FROM_PROXY = 'A proxy has sent it for you. Sign out of that proxy and in again, or ask an administrator.'
 const INVALID = 'This token is not valid. It may have expired or been revoked.'
 
 export function Login() {
@@ -15,7 +16,7 @@ export function Login() {
   useEffect(() => {
     // The saved token, or one that a proxy adds, may be a JWT.
     readSelf().then(
-      ({ reason = '' }) => setFailure(reason),
+      ({ reason = '' }) => setFailure(reason !== '' && token.value === '' ? `${reason} ${FROM_PROXY}` : reason),
       (error: unknown) => setFailure(messageOf(error)),
     )
   }, [])

@@ -175,14 +175,16 @@ const sourcesOf = ({ StatefulSet }) =>
   StatefulSet.spec.template.spec.volumes.find(({ name }) => name === 'jwt').projected.sources.flatMap(Object.keys)
 
 it('mounts the JWT issuers, and a service account token only if one of them needs it', (context) => {
-  const issuer = 'jwt.issuers[0].issuer=i,jwt.issuers[0].audience=a,jwt.issuers[0].rules[0].account=k8s.x'
+  const issuer = 'jwt.issuers[0].issuer=i,jwt.issuers[0].audience=a,jwt.issuers[0].rules[0].account=k8s.{sub}'
   const withFile = render(context, `${issuer},jwt.files.keys=text`)
   expect(withFile.ConfigMap.data).toEqual({
-    'issuers.json': '[{"audience":"a","issuer":"i","rules":[{"account":"k8s.x"}]}]',
+    'issuers.json': '[{"audience":"a","issuer":"i","rules":[{"account":"k8s.{sub}"}]}]',
     keys: 'text',
   })
   expect(sourcesOf(withFile)).toEqual(['configMap'])
   expect(sourcesOf(render(context, `${issuer},jwt.issuers[0].tokenFile=token`))).toContain('serviceAccountToken')
   expect(valueOf(template(context, '--set', issuer).output, 'QUORATE_JWT_ISSUERS_FILE')).toBe('/jwt/issuers.json')
-  expect(template(context, '--set', `${issuer},jwt.issuers[0].rules[0].matches.a=b`).status).toBe(1)
+  expect(sourcesOf(render(context, `${issuer},jwt.issuers[0].caFile=ca.crt`))).toEqual(['configMap', 'configMap'])
+  for (const field of ['matches.a=b', 'account=admin', 'account=a{sub}'])
+    expect(template(context, '--set', `${issuer},jwt.issuers[0].rules[0].${field}`).status).toBe(1)
 })

@@ -60,6 +60,7 @@ describe('the file', () => {
     [{ matches: { sub: 'a' }, account: 'x.{sub}' }, 'unknown field "matches"'],
     [{ match: 'sub', account: 'x' }, '"match" must be an object'],
     ...['', null, ['a'], { a: 'b' }, 2 ** 53, 0.5].map((sub) => [{ match: { sub }, account: 'x' }, 'the value of sub']),
+    [{ match: { ref: 'refs/heads/*' }, account: 'x' }, 'compared exactly'],
     [{ match: { sub: 'a' } }, '"account" must be the name'],
     ...['{sub}', 'a{sub}', '{sub}.x'].map((account) => [{ account }, 'must start with a fixed prefix']),
     ...['', '.{sub}', 'x.{sub', 'x.{}', 'x.{a}/{b}', 'x'.repeat(65)].map((account) => [{ ...RULE, account }, '64']),
@@ -113,6 +114,7 @@ describe('the rules', () => {
     [{ groups: ['dev', 'ops'], 'https://a.test/tier': 1 }, 'ops'],
     [{ 'kubernetes.io': { namespace: 'shop', serviceaccount: { name: 'web.v2' } } }, 'k8s.shop.web.v2'],
     [{ email: 'boss@a.test', email_verified: true }, 'boss'],
+    [{ email: 'undefined@a.test', email_verified: true }, 'sso.undefined@a.test'],
     [{ email: 'Boss@a.test', email_verified: 'true' }, 'sso.Boss@a.test'],
   ])('map %j to %s', (claims, account) => expect(resultOf(RULES, claims)).toEqual({ account, expiresAtMs: 130_000 }))
 

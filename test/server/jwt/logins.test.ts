@@ -329,6 +329,7 @@ describe('the file', () => {
       [{}, /^app.web$/],
       [{ audience: 'other' }, /^401 .*audience/],
       [{ keys: `${issuer.url}/keys` }, /^app.web$/],
+      [{ keys: 'mistyped.json' }, /^app.web$/],
       [{ issuer: 'other', keys: `${issuer.url}/keys` }, /^401 .*does not trust/],
     ]) {
       issuer.trust(fields)
@@ -337,7 +338,21 @@ describe('the file', () => {
       expect(outcomeOf(login)).toMatch(outcome)
       digests.add(issuers.digest)
     }
-    expect(digests.size).toBe(5)
+    expect(digests.size).toBe(6)
+  })
+
+  it('drops the saved keys of an issuer that it no longer lists, and its rejections', async () => {
+    const issuer = await startIssuer()
+    const { check, changeAfter, issuers, savedKeysFile } = await open(issuer)
+    const token = await issuer.sign()
+    await check(token)
+    issuer.write('issuers.json', '[]')
+    await changeAfter(10_000)
+    expect(await check(token)).toContain('does not trust')
+    await until('the keys are gone', () => !readFileSync(savedKeysFile, 'utf8').includes(issuer.keys[0].kid))
+    issuer.trust()
+    issuers.reload()
+    await until('the token is verified again', async () => (await check(token)) === 'app.web')
   })
 
   it('keeps its previous rules while it is invalid', async () => {

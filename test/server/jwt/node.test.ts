@@ -80,6 +80,20 @@ describe("a token's first request", () => {
     expect((await admin.get('key')).modifiedBy).toBe('app.web')
   })
 
+  it('waits for a lock although the permissions are reviewed meanwhile', async () => {
+    const { issuer, send, admin } = await start()
+    await send(issuer.sign(), 'GET', '/v1/status')
+    const key = await newKey()
+    issuer.keys.push(key)
+    const isAsked = new Promise((resolve) => (issuer.respond = (...exchange) => resolve(exchange)))
+    const locking = send(issuer.sign({}, key), 'POST', '/v1/locks/a', { body: { ttl: '1m' } })
+    const [, response] = await isAsked
+    await admin.auth.change({ roles: { other: {} } })
+    response.end(JSON.stringify({ issuer: issuer.url, jwks_uri: `${issuer.url}/keys` }))
+    issuer.respond = undefined
+    expect(await (await locking).text()).not.toContain('verification is in progress')
+  })
+
   it('works with the etcd API', async () => {
     const { issuer, url } = await start()
     const etcd = new EtcdClient(url)

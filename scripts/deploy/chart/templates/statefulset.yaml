@@ -209,12 +209,15 @@ spec:
             sources:
               - configMap:
                   name: {{ $name }}-jwt
-              {{- $tokenFiles := list }}
-              {{- range $issuers }}{{ $tokenFiles = append $tokenFiles .tokenFile }}{{ end }}
-              {{- if has "token" $tokenFiles }}
+              {{- $files := list }}
+              {{- range $issuers }}{{ $files = concat $files (list .tokenFile .caFile) }}{{ end }}
+              {{- $own := .Values.jwt.files | default dict }}
+              {{- if and (has "token" $files) (not (hasKey $own "token")) }}
               # The API server shows its keys only to service accounts.
               - serviceAccountToken:
                   path: token
+              {{- end }}
+              {{- if and (has "ca.crt" $files) (not (hasKey $own "ca.crt")) }}
               - configMap:
                   name: kube-root-ca.crt
               {{- end }}

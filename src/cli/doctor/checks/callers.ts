@@ -8,6 +8,7 @@ const OUTAGE = { countMin: 3, spanMsMin: 1_000 }
 /** A person who mistypes a command gives up sooner. */
 const REJECTIONS_MIN = 5
 const GIVE_UPS_MIN = 2
+const LOST_LEASES_MIN = 2
 /** The number of callers that get a note of their own, for each cause. */
 const NOTES_MAX = 5
 
@@ -15,7 +16,7 @@ export const callers: DoctorCheck = ({ answering }) => {
   const members = everyMemberOf(answering)
   const withCause = (cause: FailureSeries['cause'], countMin: number): FailureSeries[] =>
     byCaller(members.flatMap(({ failures = [] }) => failures.filter((series) => series.cause === cause)))
-      .filter(({ count }) => count >= countMin)
+      .filter(({ code, count }) => count >= (code === 'LEASE_NOT_FOUND' ? LOST_LEASES_MIN : countMin))
       .slice(0, NOTES_MAX)
   return [
     ...members.flatMap(({ name, failures = [] }) => outageOf(name, failures)),
@@ -45,7 +46,8 @@ export const callers: DoctorCheck = ({ answering }) => {
 
 const REMEDIES: Readonly<Record<string, string>> = {
   PERMISSION_DENIED: 'if the account should have this permission, check its roles with quorate auth list',
-  UNAUTHENTICATED: 'give that client a valid token, or stop it',
+  UNAUTHENTICATED: 'give that client a valid token, create any account that its JWT lacks, or stop it',
+  LEASE_NOT_FOUND: 'if its leases expire, look for a blocked event loop or a pause in that process, or raise their TTL',
 }
 
 /** Adds up the series of one caller at several members. The longest is first. */
@@ -71,13 +73,18 @@ function isLasting(all: readonly FailureSeries[]): boolean {
 function outageOf(node: string, failures: readonly FailureSeries[]): Finding[] {
   const all = failures.filter(({ cause }) => cause === 'cluster')
   const ongoing = all.filter((series) => series.ongoing)
-  const shown = [ongoing, all].find(isLasting)?.toSorted((a, b) => a.lastAgeMs - b.lastAgeMs)
+  // A starting node cannot know any token yet.
+  const known = all.filter(({ account, tokenId, code }) => !(code === 'NOT_READY' && tokenId && !account))
+  const shown = [ongoing, known].find(isLasting)?.toSorted((a, b) => a.lastAgeMs - b.lastAgeMs)
   if (shown === undefined) return []
   const codes = [...new Set(shown.map(({ code }) => code))].join(' and ')
-  const why = `${shown.map((series) => `${series.count} of ${callerText(series)}`).join(', ')}; ${lastOf(shown[0]!)}`
+  const why = `${shown.map((series) => `${series.count} from ${callerText(series)}`).join(', ')}; ${lastOf(shown[0]!)}`
   if (!isLasting(ongoing))
-    return [note(`requests failed on ${node} with ${codes}`, why, `this has stopped; the log of ${node} has the cause`)]
+    return [
+      note(`requests failed on ${node} with ${codes}`, why, `none is failing now; the log of ${node} has the cause`),
+    ]
   const link = codes.includes('TIMEOUT') ? `, and its link to the leader: a wrong MTU drops only large requests` : ''
-  const remedy = `solve any other problem first; then check the log of ${node}${link}`
+  const others = codes.includes('NO_LEADER') ? '. If other nodes have a leader, give these callers their addresses' : ''
+  const remedy = `solve any other problem first; then check the log of ${node}${link}${others}`
   return [problem(`requests keep failing on ${node} with ${codes}`, why, remedy)]
 }

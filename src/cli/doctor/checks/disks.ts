@@ -1,6 +1,7 @@
 // Detects disks that are full, slow, or implausibly fast.
 import { machineOfMember } from '../../../api/stores.ts'
 import { nameOf, note, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
+import { withLoadCaveat } from './load.ts'
 
 export const disks: DoctorCheck = ({ answering, store }) => [...answering.flatMap(space), ...speed(answering, store)]
 
@@ -41,11 +42,11 @@ function speed(nodes: readonly NodeReport[], store: string | undefined): Finding
     const isReported = node.status?.slow?.some(({ part }) => part === 'disk') === true
     return mean === undefined
       ? []
-      : [{ name: nameOf(node), mean, isReported, isVoter: node.status?.role !== 'learner' }]
+      : [{ node, name: nameOf(node), mean, isReported, isVoter: node.status?.role !== 'learner' }]
   })
   const best = Math.min(...means.map(({ mean }) => mean))
   const others = means.filter(({ isVoter }) => isVoter).sort((a, b) => a.mean - b.mean)
-  return means.flatMap(({ name, mean, isReported }) => {
+  return means.flatMap(({ node, name, mean, isReported }) => {
     if (isReported) return []
     if (mean < IMPLAUSIBLE_SYNC_SECONDS)
       return [
@@ -58,7 +59,8 @@ function speed(nodes: readonly NodeReport[], store: string | undefined): Finding
     const fastest = others.find((other) => other.name !== name)?.name ?? 'NAME'
     const isWorse = means.length > 1 && mean > 3 * best
     if (mean < SLOW_SYNC_SECONDS || (means.length > 1 && !isWorse && mean < 5 * SLOW_SYNC_SECONDS)) return []
-    return [
+    return withLoadCaveat(
+      node,
       problem(
         `the disk of ${name} is slow: ${Math.round(mean * 1_000)} ms per sync`,
         isWorse
@@ -66,6 +68,6 @@ function speed(nodes: readonly NodeReport[], store: string | undefined): Finding
           : 'every write waits for a disk sync',
         isWorse ? relief(name, fastest, store) : 'use faster disks, preferably SSDs',
       ),
-    ]
+    )
   })
 }

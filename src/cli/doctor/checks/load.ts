@@ -7,9 +7,18 @@ export const load: DoctorCheck = ({ answering }) => answering.flatMap(loadOf)
 const EVENT_LOOP_DELAY_SECONDS_MAX = 0.05
 const CACHE_BYTES_MAX = SETTINGS_SCHEMA.properties['cache-size'].maximum
 
+const delayOf = ({ samples }: NodeReport): number => samples?.mean('quorate_event_loop_delay_seconds') ?? 0
+
+/** A node times its syncs on its event loop, so a lack of CPU time looks like a slow disk. The reverse is not true. */
+export function withLoadCaveat(node: NodeReport | undefined, slowDisk: Finding): Finding {
+  if (node === undefined || delayOf(node) <= EVENT_LOOP_DELAY_SECONDS_MAX) return slowDisk
+  const why = `${nameOf(node)} also lacks CPU time, which inflates this measurement, so the disk may be healthy`
+  return { ...slowDisk, why, remedy: `first give it more CPU time; if this remains: ${slowDisk.remedy}` }
+}
+
 function loadOf(node: NodeReport): Finding[] {
   const { samples } = node
-  const delay = samples?.mean('quorate_event_loop_delay_seconds') ?? 0
+  const delay = delayOf(node)
   const [cache, wanted] = [samples?.one('quorate_cache_limit_bytes'), samples?.one('quorate_cache_wanted_bytes')]
   const findings: Finding[] = []
   if (delay > EVENT_LOOP_DELAY_SECONDS_MAX)

@@ -1,11 +1,11 @@
 // Detects unreachable voters, an unsuitable number of voters, and advertised URLs that clients cannot use.
 import type { MemberStatus } from '../../../api/json/status.ts'
-import { note, problem, type DoctorCheck, type Finding } from '../check.ts'
+import { nameOf, note, problem, type DoctorCheck, type Finding } from '../check.ts'
 
 /** `member add` and `member demote` would change the voters of `main`. */
 const RESIZE_STORE = 'a store keeps its number of machines; to change it, copy its keys to a new store'
 
-export const members: DoctorCheck = ({ cluster, store }) => {
+export const members: DoctorCheck = ({ cluster, store, answering }) => {
   if (cluster === undefined) return []
   const { members: all, tolerance } = cluster
   const voters = all.filter(({ kind }) => kind === 'voter')
@@ -14,7 +14,9 @@ export const members: DoctorCheck = ({ cluster, store }) => {
     problem(
       `${name} is unreachable`,
       impactOf(tolerance),
-      `start it; if its machine is lost: quorate member replace ${name}`,
+      answering.some((node) => nameOf(node) === name)
+        ? 'it is running, so check the network between its peer port and the other members'
+        : `start it; if its machine is lost: quorate member replace ${name}`,
     ),
   )
   if (voters.length === 1)

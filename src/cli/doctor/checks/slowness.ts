@@ -1,5 +1,6 @@
 // Reports the parts that the nodes themselves see as slow: disks, apply, links, connections and replication.
 import { nameOf, note, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
+import { withLoadCaveat } from './load.ts'
 
 /** One element of a node's `slow` list. `member` is the peer that it concerns, or else the node itself. */
 interface Symptom {
@@ -23,7 +24,9 @@ export const slowness: DoctorCheck = ({ answering, cluster }) => {
       hasIpAddress: cluster?.members.some(({ name, peer }) => name === member && IP_ADDRESS.test(peer)) === true,
     })),
   )
-  return symptoms.filter((symptom) => !isRedundant(symptom, symptoms, answering)).flatMap(findingOf)
+  return symptoms
+    .filter((symptom) => !isRedundant(symptom, symptoms, answering))
+    .flatMap((symptom) => findingOf(symptom, answering))
 }
 
 /** Whether another finding says the same, or is more precise. */
@@ -36,10 +39,15 @@ function isRedundant(symptom: Symptom, all: readonly Symptom[], answering: reado
   return part === 'connection' && !detail.includes('DNS') && !answering.some((other) => nameOf(other) === member)
 }
 
-function findingOf({ node, part, member, detail, hasIpAddress }: Symptom): Finding[] {
+function findingOf({ node, part, member, detail, hasIpAddress }: Symptom, answering: readonly NodeReport[]): Finding[] {
   switch (part) {
     case 'disk':
-      return [problem(`the disk of ${node} is slow`, detail, 'check the device that its --data-dir is on')]
+      return [
+        withLoadCaveat(
+          answering.find((one) => nameOf(one) === node),
+          problem(`the disk of ${node} is slow`, detail, 'check the device that its --data-dir is on'),
+        ),
+      ]
     case 'apply':
       return [
         problem(

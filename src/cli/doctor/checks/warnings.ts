@@ -15,7 +15,7 @@ const CHECKS_BY_TOPIC: Readonly<Record<string, DoctorCheck>> = {
   divergence,
   fault: faults,
   'backup-conflict': backups,
-  slowness,
+  slowness: (view) => [...slowness(view), ...disks(view)],
 }
 
 export const warnings: DoctorCheck = (view) => {

@@ -159,16 +159,13 @@ function acquire(call: EndpointCall, kind: LockKind, body: QueueRequest): void {
   const { connection } = request
   if (connection.destroyed) return
   const { activity } = request.record
-  const giveUp = (): void => void (kind === 'lock' && waitMs > 0 && activity?.gaveUpOn(name))
+  const giveUp = (holder?: string): void => void (kind === 'lock' && waitMs > 0 && activity?.gaveUpOn({ name, holder }))
   const abandon = (): void => {
     giveUp()
     activity?.finish('write')
     waiting?.abandon()
   }
-  const onLocked = (revision: number, extra: FlatHeaders): void => {
-    giveUp()
-    sendLocked(call, kind, revision, extra)
-  }
+  const onLocked = (revision: number, extra: FlatHeaders): void => sendLocked(call, kind, revision, extra, giveUp)
   connection.on('close', abandon)
   // Even without a wait, a half-close must end the request, because a client that has timed out looks the same.
   allowIdle(reply, waitMs)
@@ -190,13 +187,20 @@ function acquire(call: EndpointCall, kind: LockKind, body: QueueRequest): void {
 }
 
 /** Reads the holder with the caller's permissions. If that fails, the error names only the lock. */
-function sendLocked(call: EndpointCall, kind: LockKind, revision: number, extra: FlatHeaders): void {
+function sendLocked(
+  call: EndpointCall,
+  kind: LockKind,
+  revision: number,
+  extra: FlatHeaders,
+  onHolder: (owner: string | undefined) => void,
+): void {
   const { responder, request, reply, subject: name, query } = call
   const options = { ...DEFAULT_READ, timeoutMs: Math.min(HOLDER_MS_MAX, timeoutMs(query)) }
   const ownerIn = (view: CoordinationView): string | undefined => view.lock(kind, name).holder?.owner
   responder.nodeFor(request).inspect(options, ownerIn, (outcome) =>
     responder.guarded(request, reply, () => {
       const owner = isQuorateError(outcome) ? undefined : outcome.found
+      onHolder(owner)
       const detail = lockedDetail(kind, keyToBytes(name).toString(), owner)
       responder.problem(reply, problem('LOCKED', detail), Math.max(revision, responder.node.nodeInfo().revision), extra)
     }),
