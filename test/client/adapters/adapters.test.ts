@@ -198,8 +198,9 @@ test.each([
   expect([await mail.delete('a'), await mail.delete('a')]).toEqual([true, false])
 })
 
+const newStore = () => new KeyvQuorate(client, { prefix: 'both/' })
+
 test('Keyv 6 reads the entries of Keyv 5 only with its separator, and clears all without a namespace', async () => {
-  const newStore = () => new KeyvQuorate(client, { prefix: 'both/' })
   const old = new Keyv({ store: newStore() })
   await old.set('a', { n: 1 })
   const store = new KeyvBridgeAdapter(newStore(), { namespaceSeparator: ':' })

@@ -13,6 +13,10 @@ const resultOf = (rules, claims) => evaluateClaims({ aud: 'q', exp: 100, ...clai
 
 const rulesOf = (accounts) => accounts.map((account) => Object.assign({}, RULE, { account }))
 
+const inOne = (...accounts) => parse({ rules: rulesOf(accounts) })
+
+const inTwo = (a, b) => parse({ rules: rulesOf([a]) }, { issuer: 'https://b.test', rules: rulesOf([b]) })
+
 describe('the file', () => {
   const text = JSON.stringify([ISSUER], null, '\t')
 
@@ -81,8 +85,6 @@ describe('the file', () => {
   })
 
   it('gives each template a prefix of its own', () => {
-    const inOne = (...accounts) => parse({ rules: rulesOf(accounts) })
-    const inTwo = (a, b) => parse({ rules: rulesOf([a]) }, { issuer: 'https://b.test', rules: rulesOf([b]) })
     for (const other of ['x.{b}', 'x.{a}.{b}', 'x.y.{a}', 'x.boss'])
       for (const combine of [inOne, inTwo]) {
         expect(() => combine('x.{a}', other)).toThrow('give it a prefix of its own')
