@@ -1,6 +1,7 @@
 // What `doctor` says about failing requests and logged warnings, and that its advice does no harm.
 import { describe, expect, it } from 'vitest'
 import { callers } from '../../src/cli/doctor/checks/callers.ts'
+import { disks } from '../../src/cli/doctor/checks/disks.ts'
 import { incidents } from '../../src/cli/doctor/checks/incidents.ts'
 import { members } from '../../src/cli/doctor/checks/members.ts'
 import { slowness } from '../../src/cli/doctor/checks/slowness.ts'
@@ -186,4 +187,13 @@ describe('causes that look like others', () => {
     const counts = [{}, { ongoing: true }, { account: 'shop' }, { code: 'NO_LEADER' }, { tokenId: undefined }]
     expect(counts.map((facts) => findingsOf({ ...early, ...facts }).length)).toEqual([0, 1, 1, 1, 1])
   })
+})
+
+const remedyWith = (free) => {
+  const samples = { one: (name) => (name.includes('free') ? free : 2 ** 38), mean: () => undefined }
+  return disks({ answering: [{ status: { name: 'n1' }, samples }] })[0].remedy
+}
+
+it('suggests a lower reserve only if much space is free', () => {
+  expect([remedyWith(2 ** 30), remedyWith(2 ** 30 - 1)].map((text) => text.includes('lower it'))).toEqual([true, false])
 })

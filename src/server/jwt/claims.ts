@@ -12,7 +12,13 @@ const QUOTE_LENGTH_MAX = 200
 
 export type ClaimsResult = { readonly account: string; readonly expiresAtMs: number } | { readonly problem: string }
 
-export const quoted = (claim: unknown): string => ownText((JSON.stringify(claim) ?? 'none').slice(0, QUOTE_LENGTH_MAX))
+/** A nested value could be too deep to serialize. */
+const flat = (value: unknown): unknown => (typeof value === 'object' && value !== null ? '…' : value)
+
+export function quoted(claim: unknown): string {
+  const text = JSON.stringify(Array.isArray(claim) ? claim.map(flat) : flat(claim)) ?? 'none'
+  return ownText(text.slice(0, QUOTE_LENGTH_MAX))
+}
 
 /** An expired token still gets its account, which `quorate clients` shows. */
 export function evaluateClaims(claims: JWTPayload, { audience, rules }: JwtIssuer, nowMs: number): ClaimsResult {

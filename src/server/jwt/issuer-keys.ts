@@ -72,7 +72,7 @@ export class IssuerKeys {
     if (this.#reading === undefined) {
       if (performance.now() < this.#pausedUntilMs) return this.failure === undefined && this.#missingIds.has(id)
       this.#pausedUntilMs = performance.now() + PAUSE_MS
-      void this.#read().then(() => this.failure === undefined && this.#missingIds.add(id))
+      void this.#read().then(() => this.failure === undefined && id !== undefined && this.#missingIds.add(id))
     }
     let timer: NodeJS.Timeout | undefined
     const late = new Promise<boolean>((resolve) => void (timer = setTimeout(resolve, WAIT_MS, false)))
@@ -91,7 +91,8 @@ export class IssuerKeys {
   async #readOnce(): Promise<void> {
     const { signal } = this.#closing
     const found = await readKeys(this.config, signal).catch((error: unknown) => messageOf(error))
-    if (signal.aborted) return
+    // A request that waits for this read has to ask the successor of this instance.
+    if (signal.aborted) return void (this.failure = 'the rules were reloaded')
     this.#dueAtMs = performance.now() + REFRESH_MS
     if (typeof found !== 'string' && this.#use(found)) this.#listener.onKeys()
     // An empty set withdraws all keys. It is also a failure, so that their clients keep retrying.

@@ -54,8 +54,8 @@ export class TrustedIssuers {
     } catch (error) {
       options.logger.warn(`ignoring the saved keys of the JWT issuers: ${messageOf(error)}`)
     }
-    await issuers.#poll(false)
     issuers.#timer = setInterval(() => issuers.#enqueue(() => issuers.#poll(false)), POLL_MS).unref()
+    await (issuers.#work = issuers.#poll(false))
     return issuers
   }
 

@@ -25,7 +25,7 @@ export type TokenVerdict = MatchedToken | QuorateError
 export const undecided = (reason: string): QuorateError =>
   new QuorateError(
     'NOT_READY',
-    `This node cannot verify the JWT yet: ${reason}. Retry, and run quorate doctor if this persists.`,
+    `This node cannot verify the JWT yet: ${reason}. Retry, and check its log if this persists.`,
   )
 
 export class Verifier {
@@ -88,8 +88,6 @@ const untrusted = ({ iss }: JWTPayload): QuorateError =>
 function decoded(token: string): { header: ProtectedHeaderParameters; claims: JWTPayload } | undefined {
   try {
     const [header, claims] = [decodeProtectedHeader(token), decodeJwt(token)]
-    // This also fails if a value is nested too deeply for a message to quote it.
-    JSON.stringify([header, claims])
     return header.crit === undefined && typeof (header.kid ?? '') === 'string' ? { header, claims } : undefined
   } catch {
     return undefined

@@ -95,7 +95,7 @@ describe('a token', () => {
       [`${header}.${base64({ ...claims, jti: 1 })}.${signature}`, 'its signature is not valid'],
       [`${header}.${payload}.`, 'its signature is not valid'],
       [`${header}.${base64([])}.${signature}`, 'malformed'],
-      [`${header}.${deep}.${signature}`, 'The JWT is not accepted'],
+      [`${header}.${deep}.${signature}`, 'does not trust its issuer ["…"]'],
     ]
     expect(await check(`${header}.${payload}.${signature}`)).toBe('secret-account')
     for (const [token, reason] of cases) {
@@ -114,6 +114,7 @@ describe('a token', () => {
     expect(await check(issuer.sign({}, undefined, { kid: undefined }))).toBe('app.web')
     issuer.keys = [await newKey()]
     expect(await check(issuer.sign({}, undefined, { kid: undefined }))).toBe('app.web')
+    expect(await check(issuer.sign({}, await newKey(), { kid: undefined }))).toMatch(/^503/)
     issuer.keys.push(await newKey())
     await changeAfter(300_000)
     expect(await check(issuer.sign({}, undefined, { kid: undefined }))).toMatch(/^401/)
@@ -225,7 +226,28 @@ describe('the keys', () => {
     expect(await check(issuer.sign())).toMatch(/^503/)
     await issuers.close()
     await closed
-    expect(issuers.faults()).toEqual([])
+  })
+
+  it('are undecided if the file is reloaded while they are read', async () => {
+    const issuer = await startIssuer()
+    const isAsked = new Promise((resolve) => (issuer.respond = resolve))
+    const { loginOf, issuers } = await open(issuer)
+    const login = loginOf(await issuer.sign())
+    const verifying = login.verify()
+    await isAsked
+    issuers.reload()
+    await verifying
+    expect(outcomeOf(login)).toMatch(/^503/)
+  })
+
+  it('are forgotten if their issuer was removed while the node was down', async () => {
+    const issuer = await startIssuer()
+    const first = await open(issuer)
+    await first.check(issuer.sign())
+    await first.issuers.close()
+    issuer.write('issuers.json', '[]')
+    await (await open(issuer)).issuers.close()
+    expect(readFileSync(first.savedKeysFile, 'utf8')).toMatch(/^\[\]/)
   })
 
   it('work if they cannot be saved, or their saved copy is damaged', async () => {

@@ -47,6 +47,7 @@ export const callers: DoctorCheck = ({ answering }) => {
 const REMEDIES: Readonly<Record<string, string>> = {
   PERMISSION_DENIED: 'if the account should have this permission, check its roles with quorate auth list',
   UNAUTHENTICATED: 'give that client a valid token, create any account that its JWT lacks, or stop it',
+  SESSION_EXPIRED: 'solve any other problem first, because it may keep that client from opening a session',
   LEASE_NOT_FOUND: 'if its leases expire, look for a blocked event loop or a pause in that process, or raise their TTL',
 }
 

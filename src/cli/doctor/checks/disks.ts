@@ -5,6 +5,9 @@ import { withLoadCaveat } from './load.ts'
 
 export const disks: DoctorCheck = ({ answering, store }) => [...answering.flatMap(space), ...speed(answering, store)]
 
+/** Several times the default reserve. */
+const AMPLE_BYTES = 2 ** 30
+
 function space(node: NodeReport): Finding[] {
   const [free, reserve] = [
     node.samples?.one('quorate_disk_free_bytes'),
@@ -12,7 +15,8 @@ function space(node: NodeReport): Finding[] {
   ]
   if (free === undefined || reserve === undefined || free > 2 * reserve) return []
   const name = nameOf(node)
-  const remedy = `free up space on the disk of ${name}, or use a larger disk`
+  const lower = free >= AMPLE_BYTES ? 'if this reserve is not intended, lower it; otherwise ' : ''
+  const remedy = `${lower}free up space on the disk of ${name}, or use a larger disk`
   const left = `${Math.floor(free / 1_048_576)} MiB are free, and --space-reserve is ${Math.floor(reserve / 1_048_576)} MiB`
   return free < reserve
     ? [
