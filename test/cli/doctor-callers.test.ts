@@ -197,3 +197,11 @@ const remedyWith = (free) => {
 it('suggests a lower reserve only if much space is free', () => {
   expect([remedyWith(2 ** 30), remedyWith(2 ** 30 - 1)].map((text) => text.includes('lower it'))).toEqual([true, false])
 })
+
+it('advises a transfer to the voter with the fastest disk', () => {
+  const answering = Object.entries({ n1: 0.3, n2: 0.01, n3: 0.005, n4: 0.001 }).map(([name, seconds]) => ({
+    status: { name, role: name === 'n4' ? 'learner' : 'follower' },
+    samples: { one: () => undefined, mean: (metric) => (metric.includes('sync') ? seconds : 0) },
+  }))
+  expect(disks({ answering })).toMatchObject([{ remedy: expect.stringMatching(/transfer-leader n3$/) }])
+})

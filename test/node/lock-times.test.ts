@@ -1,5 +1,6 @@
 // How long locks have been held and waited for, and the possible chains between them.
 import { expect, it } from 'vitest'
+import { abandonedLockOf } from '../../src/node/time/coordination-view.ts'
 import { possibleChains } from '../../src/node/time/lock-chains.ts'
 import { LockTimes } from '../../src/node/time/lock-times.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -75,4 +76,15 @@ it.each([
     ({ token }) => (token === 9 ? 9_999 : 10_000),
   )
   expect([...found].map(([holder, { token }]) => [holder, token])).toEqual(chains)
+})
+
+it.each(['lock', 'election'])('only a waiter abandons a lock when it leaves the queue of kind %s', (kind) => {
+  const queue = ['holder', 'waiter'].map((owner, token) => ({ kind, name: 'a', owner, token }))
+  const state = { liveQueue: () => queue, liveEntryOf: (lease) => queue[lease] }
+  for (const commandOf of [(token) => ({ op: 'unlock', token }), (lease) => ({ op: 'lease-revoke', lease })])
+    expect([0, 1, 2].map((nth) => abandonedLockOf(state, commandOf(nth)))).toEqual([
+      undefined,
+      kind === 'lock' ? { name: 'a', holder: 'holder' } : undefined,
+      undefined,
+    ])
 })
