@@ -150,6 +150,8 @@ it('lists the locks that an account may use, and counts those who gave up', asyn
   const [open] = [await holder.lock('shop/open', { owner: 'slow' }), await holder.lock(`shop/closed${ESCAPE}`)]
   open.signal.addEventListener('abort', () => {})
   await expect(waiter.lock('shop/open', { waitMs: 0 })).rejects.toMatchObject({ code: 'LOCKED' })
+  const attempt = { method: 'POST', headers: { authorization: `Bearer ${tokens.shop}`, 'quorate-client': 'impatient' } }
+  await fetch(`${cluster.urls[0]}/v1/locks/shop/open`, { ...attempt, body: '{"ttl":"10s"}' })
   expect(await rowOf('impatient')).toMatchObject({ failures: 0 })
   await expect(waiter.lock('shop/open', { waitMs: 100 })).rejects.toMatchObject({ code: 'LOCKED' })
   const gaveUp = { code: 'LOCKED', detail: expect.stringMatching(/"shop\/open", which "slow.*" held/) }

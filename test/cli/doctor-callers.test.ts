@@ -4,6 +4,7 @@ import { callers } from '../../src/cli/doctor/checks/callers.ts'
 import { disks } from '../../src/cli/doctor/checks/disks.ts'
 import { incidents } from '../../src/cli/doctor/checks/incidents.ts'
 import { members } from '../../src/cli/doctor/checks/members.ts'
+import { withoutAnyNode } from '../../src/cli/doctor/checks/reachability.ts'
 import { slowness } from '../../src/cli/doctor/checks/slowness.ts'
 import { warnings } from '../../src/cli/doctor/checks/warnings.ts'
 import { diagnose } from '../../src/cli/doctor/findings.ts'
@@ -204,4 +205,11 @@ it('advises a transfer to the voter with the fastest disk', () => {
     samples: { one: () => undefined, mean: (metric) => (metric.includes('sync') ? seconds : 0) },
   }))
   expect(disks({ answering })).toMatchObject([{ remedy: expect.stringMatching(/transfer-leader n3$/) }])
+})
+
+it('an expired certificate of the command is the headline if no node responds', () => {
+  const nodes = [{ endpoint: 'https://n1', failure: 'reset' }]
+  const headlineAt = (nowMs) =>
+    withoutAnyNode({ nodes, nowMs, ownCertificates: [{ name: '--cert', startsAtMs: 0, expiresAtMs: 1_000 }] })[0].what
+  expect([headlineAt(999), headlineAt(1_000)].map((what) => /expired/.test(what))).toEqual([false, true])
 })

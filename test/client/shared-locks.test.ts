@@ -1,5 +1,6 @@
 // The locks, permits, leases and jobs of many callers share the requests of one client, and keep their guarantees.
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { decodeBatchResponse, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
 import { Cancellation } from '../../src/client/connection/transport.ts'
 import { TransportError } from '../../src/client/index.ts'
 import { deferred } from '../../src/lib/deferred.ts'
@@ -187,16 +188,29 @@ test('joins are sent separately if a proxy rejects their batch', async () => {
   expect(world.sizesOf('lock')).toEqual([3, 1, 1, 1])
 })
 
-test('joins whose batch meets an outage succeed after it', async () => {
+test('a grant that fails within its batch is retried, and the others are not', async () => {
   const world = await recordedClient()
-  await world.client.delete('opens the session')
-  world.intercept = ({ what }) => (what === 'lock' ? problemResponse('NO_LEADER', 503, {})() : undefined)
-  const calls = times(3, (nth) => codeOf(world.client.lock(`l${nth}`)))
-  await world.cluster.advance(200)
-  expect(await holdersOf(world, 3)).toEqual([])
-  world.intercept = () => undefined
-  await world.settle(Promise.all(calls))
-  expect(await holdersOf(world, 3)).toHaveLength(3)
+  world.intercept = async ({ items, request }) => {
+    const response = await world.forward(request)
+    if (items.length !== 2) return response
+    const failed = { kind: 'error', code: 'NO_LEADER', outcome: 'not-applied', detail: '' }
+    return { ...response, body: encodeBatchResponse([decodeBatchResponse(response.body)[0], failed]) }
+  }
+  await world.settle(Promise.all(times(2, () => world.client.lease({ ttlMs: 15_000 }))))
+  expect(world.sizesOf('lease-grant')).toEqual([2, 1])
+})
+
+test('close does not wait for the function of a lock', async () => {
+  const world = await recordedClient()
+  const [started, finished] = [deferred(), deferred()]
+  const running = world.client.withLock('l', () => (started.resolve(), finished.promise))
+  await started.promise
+  let isClosed = false
+  void world.client.close().then(() => (isClosed = true))
+  await world.cluster.advance(10)
+  expect(isClosed).toBe(true)
+  finished.resolve()
+  await world.settle(running)
 })
 
 test('a single join that is rejected is not sent again', async () => {

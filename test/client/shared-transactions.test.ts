@@ -1,5 +1,6 @@
 // The transactions of one client share their reads, but still read one revision each, and take turns at a hot key.
 import { expect, test } from 'vitest'
+import { decodeBatchResponse, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
 import { recordedClient, times } from './recorded-client.ts'
 
 const increment = (client, key, onAttempt = () => {}) =>
@@ -19,6 +20,20 @@ test('100 transactions share one request for each step', async () => {
     tx.put(`a${nth}`, '')
   })
   expect([world.sizesOf('read'), world.sizesOf('txn'), world.sizesOf('kv')]).toEqual([[200, 100], [100], []])
+})
+
+test('a later read that fails within its batch is retried in a batch at the same revision', async () => {
+  const world = await recordedClient()
+  const { revision } = await world.other.put('a', '')
+  const isLater = ({ request }) => request.headers['quorate-snapshot'] === String(revision)
+  world.intercept = async (sent) => {
+    const response = await world.forward(sent.request)
+    if (!isLater(sent) || sent.items.length !== 2) return response
+    const failed = { kind: 'error', code: 'NO_LEADER', outcome: 'not-applied', detail: '' }
+    return { ...response, body: encodeBatchResponse([decodeBatchResponse(response.body)[0], failed]) }
+  }
+  await world.settle(together(world.client, 2, (tx) => tx.get('a').then(() => tx.get('b'))))
+  expect(world.sent.filter(isLater).map(({ items }) => items.length)).toEqual([2, 1])
 })
 
 test('a single transaction asks for its turn, also after others have shared a batch', async () => {

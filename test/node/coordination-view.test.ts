@@ -53,3 +53,12 @@ describe.each(subsetsOf(['read', 'write', 'lock']).map((allow) => [allow]))('wit
     ])
   })
 })
+
+it('an account sees neither the names of other accounts, nor a chain to a lock that it may not use', () => {
+  const waiters = [{ account: 'shop' }, { account: 'mail' }]
+  const locks = NAMES.map((name) => ({ account: 'mail', waiters, possiblyWaitsFor: { name } }))
+  const permissions = new PermissionSet([{ grants: [{ prefix: 'shop/', allow: ['lock'] }], cluster: [] }])
+  const view = coordinationViewFor({ account: 'shop', seesAll: false, permissions }, { heldLocks: () => locks })
+  const shown = { account: '', waiters: [{ account: 'shop' }, { account: '' }] }
+  expect(view.heldLocks()).toEqual([{ ...shown, possiblyWaitsFor: { name: 'shop/a' } }, shown])
+})

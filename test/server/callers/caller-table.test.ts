@@ -240,3 +240,11 @@ describe('the limit', () => {
     expect(list(table, 1_000, { sockets: [connection], watches: [] }).map(({ address }) => address)).toEqual(addresses)
   })
 })
+
+it('a wait for a lock that was given up has its own cause, and names the holder', () => {
+  const table = new CallerTable()
+  request(table, senderOf(), 1_000, { during: (activity) => activity.gaveUpOn({ name: 'a', holder: 'web' }) })
+  expect(table.failures(1_000)).toMatchObject([
+    { cause: 'lock', detail: 'It stopped waiting for the lock "a", which "web" held.', ongoing: true },
+  ])
+})
