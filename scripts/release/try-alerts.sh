@@ -141,6 +141,10 @@ for name in a b; do openssl rand -hex 32 >$name.secret; done
 split=n1=127.0.0.1:18701,n2=127.0.0.1:18711,n3=127.0.0.1:18721
 serve split/n1 18700 $split --peer-secret-file a.secret --other-peer-secret-file b.secret
 serve split/n2 18710 $split --peer-secret-file a.secret
+# A new cluster forms only if all members reach each other.
+serve split/n3 18720 $split --peer-secret-file a.secret
+ready http://127.0.0.1:18720
+end $pid
 serve split/n3 18720 $split --peer-secret-file b.secret
 
 for port in 18700 18730 18740 18780; do ready "http://127.0.0.1:$port"; done

@@ -32,7 +32,8 @@ test('a node keeps writing into its own directory', async () => {
 
 test('no setting leaves a relative path in the configuration', () => {
   const paths = SETTING_NAMES.filter((name) => settingOf(name).kind === 'path')
-  for (const name of paths) fs.writeFileSync(`relative-${name}`, name.padEnd(40, '0'))
+  for (const name of paths)
+    fs.writeFileSync(`relative-${name}`, name === 'jwt-issuers-file' ? '[]' : name.padEnd(40, '0'))
   const flags = Object.fromEntries(paths.map((name) => [name, `relative-${name}`]))
   const { config } = loadConfig({ flags: { ...flags, name: 'n1', 'initial-cluster': 'n1=127.0.0.1:1' }, env: {} })
   expect(JSON.stringify(config)).toContain('"relative-')
