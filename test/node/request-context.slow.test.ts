@@ -38,6 +38,7 @@ const OPEN = new Set([
   'leaseTtlMs',
   'leaseHasKeys',
   'isContended',
+  'abandonedLockOf',
   'self',
   'client',
 ])
