@@ -13,6 +13,7 @@ const SHOWN = new Set([
   'Get, one client with 256 callers',
   'Put, 64 clients',
   'Get, 64 clients',
+  'One client, 256 callers, each with its own lock',
   'A free lock on a cold cluster',
   '8 clients update one key in transactions',
   'Private memory of an idle node',
