@@ -26,6 +26,7 @@ test('mirrors that never had the change are counted instead of timed', () => {
     trialTable([{ store: 'etcd', clients: 2_000, fault: 'Kill', outcome: { ...outcome, unhealthy } }]).rows[0]
   expect(cells(0)).toEqual(['etcd', '2,000', 'Kill', 'held', '0.6', '0', '2.0', '3.0', '4.0', ''])
   expect(cells(30).slice(3, 7)).toEqual(['failed', '0.6', '0', '30 clients did not recover'])
+  expect(cells(1)[6]).toBe('1 client did not recover')
 })
 
 test('handshakes are divided by the number of clients, and every row has all columns', () => {

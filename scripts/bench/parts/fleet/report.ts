@@ -54,6 +54,8 @@ export const trialTable = (rows: readonly FleetRow[]): Table => ({
   caption: `CPU time and completed TLS handshakes cover the duration of the fault and the next ${OBSERVED_MS_MIN / 1_000} s.`,
 })
 
+const clientsText = (count: number): string => (count === 1 ? '1 client' : `${whole(count)} clients`)
+
 function outcomeCells(outcome: FleetOutcome, clients: number): string[] {
   if (outcome.kind !== 'observed') return [outcome.kind, '', '', '', '', '', '']
   const { faultMs, expired, unhealthy, mirrorsMaxMs, cpu, handshakes } = outcome
@@ -61,7 +63,7 @@ function outcomeCells(outcome: FleetOutcome, clients: number): string[] {
     hasHeld(outcome) ? 'held' : 'failed',
     onePlace(faultMs / 1_000),
     whole(expired),
-    unhealthy > 0 ? `${whole(unhealthy)} clients did not recover` : onePlace(mirrorsMaxMs / 1_000),
+    unhealthy > 0 ? `${clientsText(unhealthy)} did not recover` : onePlace(mirrorsMaxMs / 1_000),
     onePlace(cpu.servers / 1e6),
     onePlace(cpu.clients / 1e6),
     handshakes === undefined ? '' : onePlace(handshakes / clients),
