@@ -1,8 +1,10 @@
-// Tests how a backup stream ends when it is interrupted.
+// Tests which node serves a backup, and how its stream ends when it is interrupted.
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { readBackup } from '../../src/backup/format/frames.ts'
 import { Client } from '../../src/client/index.ts'
+import { testCluster } from '../../src/testing/index.ts'
 
 /** Responds with the start of a backup and never finishes it. */
 let server: Server
@@ -46,4 +48,32 @@ test('closing the client stops its backups and rejects new ones', async () => {
   await rest
   await expect(client.backup().next()).rejects.toMatchObject({ code: 'CLOSED' })
   expect(requests).toBe(1)
+})
+
+test.each(['n1', 'n2', 'n3'])('a backup starts within its timeout although %s is frozen', async (name) => {
+  const cluster = await testCluster({ seed: 1, realTime: false })
+  onTestFinished(() => cluster.close())
+  await cluster.freeze(name)
+  await cluster.advance('3s')
+  // Each client chooses a node at random.
+  for (let run = 0; run < 10; run++) {
+    const backup = cluster.client().backup({ timeoutMs: 3_000 })
+    let first
+    const starting = backup.next().then(({ value }) => (first = value))
+    await cluster.advance('3s')
+    expect(first?.length).toBeGreaterThan(0)
+    await starting
+    await backup.return(undefined)
+  }
+})
+
+test("a backup with readFrom: 'first' comes from the first endpoint", async () => {
+  const cluster = await testCluster({ seed: 1 })
+  onTestFinished(() => cluster.close())
+  const nearest = cluster.client({ readFrom: 'first' })
+  for (let run = 0; run < 6; run++) {
+    const { preamble, parts } = await readBackup(nearest.backup(), undefined)
+    while ((await parts.next()).done !== true);
+    expect(preamble.member).toBe('n1')
+  }
 })

@@ -37,6 +37,8 @@ export interface SendOptions {
   readonly avoidsDuplicates?: boolean
   /** The objects on whose behalf the request is sent. Default: this one. */
   readonly owners?: readonly AttemptOwner[]
+  /** Default: the leader. */
+  readonly route?: Route
 }
 
 export interface WaitLimit {
@@ -93,7 +95,7 @@ export class ObjectAttempts {
   async send<T>(request: ClientRequest<T>, options: SendOptions = {}): Promise<T> {
     const { waitMs = 0, signal = this.#owner.signal, avoidsDuplicates = false, owners = [this.#owner] } = options
     const { method, path, headers, kind } = request
-    const attempt = this.start('leader')
+    const attempt = this.start(options.route ?? 'leader')
     const isLongPoll = waitMs > 0
     const unlisten = this.cancelOnAbort(attempt.cancellation, signal)
     const isExpendable =
@@ -101,7 +103,7 @@ export class ObjectAttempts {
     const leavesEarly = isExpendable && !avoidsDuplicates && !attempt.isDetached
     const earlyTimer = leavesEarly ? this.#leaveEarly(attempt, request, owners) : undefined
     try {
-      const query = [...request.query, this.timeoutParameter(kind)]
+      const query = request.takesTimeout ? [...request.query, this.timeoutParameter(kind)] : request.query
       const body = request.body?.(0)
       const response = await this.within(
         attempt,
