@@ -20,7 +20,7 @@ export function cliPage(): string {
     '## Common options',
     optionTable(program, COMMON),
     '## Exit codes',
-    /^Exit codes: (.+)/m.exec(notesOf(program))![1],
+    /^Exit codes: (.+)/ms.exec(notesOf(program))![1]!.replaceAll('\n', ' ').trim(),
     ...groups.map(([title, commands]) => blocks(`## ${title}`, ...commands.map((command) => section(command, '###')))),
   )
 }

@@ -374,6 +374,13 @@ it('nodes that require a token are not reported as unreachable', async () => {
   expect(await run(['top', '--endpoints', cluster.endpoints[0]])).toMatchObject({ exitCode: 1 })
 })
 
+it('a remedy for a denied token does not use that token', () => {
+  const reason = 'An administrator can grant it with quorate auth role NAME.'
+  const nodes = nodesWith({ node: { n1: { unseen: [{ what: 'metrics', code: 'PERMISSION_DENIED', reason }] } } })
+  const [{ why }] = diagnose(nodes, NOW_MS, undefined, [], { tokenFile: import.meta.filename })
+  expect(why).toContain('quorate auth role NAME --token-file FILE')
+})
+
 const delays = (sum, count, before) => new MetricSamples(`delay_sum ${sum}\ndelay_count ${count}`, before)
 
 describe('the mean of a histogram', () => {

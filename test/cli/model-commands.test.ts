@@ -148,6 +148,7 @@ describe('writes', () => {
 
   test('compact prints the first retained revision', async () => {
     expect(lines(await quorate(['compact', '2']))).toEqual(['history now starts at revision 2'])
+    expect((await quorate(['compact', '2'])).stderr).toContain('hint: nothing is left to discard')
   })
 })
 

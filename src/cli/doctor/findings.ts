@@ -72,12 +72,16 @@ export function diagnose(
     return withoutAnyNode({ nodes, nowMs, ownCertificates })
   const store = connection.store === MAIN_STORE ? undefined : connection.store
   const view = { nodes, answering, cluster: viewOfLeader(answering), nowMs, catalog, ownCertificates, store }
-  return CHECKS.flatMap((check) => check(view)).map(({ level, what, why, remedy }) => ({
-    level,
-    what,
-    why: withConnection(connection, why),
-    remedy: withConnection(connection, withCaution(remedy, view.cluster)),
-  }))
+  return CHECKS.flatMap((check) => {
+    // The remedy for a rejected token needs another one.
+    const flags = check === access ? { ...connection, tokenFile: 'FILE' } : connection
+    return check(view).map(({ level, what, why, remedy }) => ({
+      level,
+      what,
+      why: withConnection(flags, why),
+      remedy: withConnection(flags, withCaution(remedy, view.cluster)),
+    }))
+  })
 }
 
 /** Advice that takes a voter out of service, at least briefly. */
