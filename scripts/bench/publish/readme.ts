@@ -33,7 +33,7 @@ export function withResults(readme: string, results: BenchResults): string {
     tableOf('Operations per second', ETCD_CLIENTS, workloadHeadlines(results), ({ name }) => name),
     'Ratios are Quorate divided by etcd. More cores should favour etcd. Quorate batches only calls that share a client. A cold cluster has had no warm-up, like one with little load.',
     tableOf('Lower is better', ['etcd'], clusterHeadlines(results), ({ name, unit }) => `${name}, ${unit}`),
-    'Quorate detects a killed process by its closed port. Other failures wait for the election timeout, which is 300 ms by default, and 1,000 ms in etcd.',
+    'Quorate detects a killed process by its closed port. Other failures wait for the election timeout, which is 300 ms by default, and 1,000 ms in etcd. After a pause, Quorate raises its timeout to as much as 3 s.',
   ]
   return [readme.slice(0, start) + START, ...blocks, readme.slice(end)].join('\n\n')
 }
