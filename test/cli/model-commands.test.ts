@@ -147,8 +147,16 @@ describe('writes', () => {
   })
 
   test('compact prints the first retained revision', async () => {
+    for (const value of ['1', '2', '3']) await quorate(['put', 'compacted', value])
     expect(lines(await quorate(['compact', '2']))).toEqual(['history now starts at revision 2'])
     expect((await quorate(['compact', '2'])).stderr).toContain('hint: nothing is left to discard')
+    expect(lines(await quorate(['compact', '3', '--json']))).toEqual(['{"compactRevision":3}'])
+  })
+
+  test('append takes its operand, or standard input for -', async () => {
+    await quorate(['append', 'journal', 'one'], { stdin: Buffer.from('unused') })
+    await quorate(['append', 'journal', '-'], { stdin: Buffer.from(' two') })
+    expect((await quorate(['get', 'journal'])).stdout.toString()).toBe('one two')
   })
 })
 

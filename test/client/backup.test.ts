@@ -67,13 +67,18 @@ test.each(['n1', 'n2', 'n3'])('a backup starts within its timeout although %s is
   }
 })
 
-test("a backup with readFrom: 'first' comes from the first endpoint", async () => {
-  const cluster = await testCluster({ seed: 1 })
+test.each([
+  ['first', ['n1']],
+  [undefined, ['n1', 'n2', 'n3']],
+])('with readFrom: %s, backups come from %j', async (readFrom, expected) => {
+  const cluster = await testCluster({ seed: 1, realTime: false })
   onTestFinished(() => cluster.close())
-  const nearest = cluster.client({ readFrom: 'first' })
-  for (let run = 0; run < 6; run++) {
-    const { preamble, parts } = await readBackup(nearest.backup(), undefined)
+  const reader = cluster.client({ readFrom })
+  const members = new Set()
+  for (let run = 0; run < 20; run++) {
+    const { preamble, parts } = await readBackup(reader.backup(), undefined)
     while ((await parts.next()).done !== true);
-    expect(preamble.member).toBe('n1')
+    members.add(preamble.member)
   }
+  expect(members).toEqual(new Set(expected))
 })

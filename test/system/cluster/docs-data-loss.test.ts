@@ -59,15 +59,16 @@ async function start(nodes = 1) {
   return { cluster, client, content, directory, sh: shellFor(cluster.nodes[0], directory) }
 }
 
-const REFUNDS = 'refunds:\n  enabled: false\n'
+/** The command rejects a file without this object, so each invalid one needs it too. */
+const LIMITS = 'checkout:\n  limits:\n    north: 9\n'
 const INVALID_YAML = [
-  `banner: "Welcome\n${REFUNDS}`,
-  `banner: Today: free delivery\n${REFUNDS}`,
-  `hosts: [a, b\n${REFUNDS}`,
-  'refunds:\n\tenabled: false\n',
-  `${REFUNDS}refunds:\n  limit: 5\n`,
-  `banner: Welcome\n---\n${REFUNDS}`,
-  'refunds:\n  <<: *missing\n',
+  `banner: "Welcome\n${LIMITS}`,
+  `banner: Today: free delivery\n${LIMITS}`,
+  `hosts: [a, b\n${LIMITS}`,
+  `${LIMITS}refunds:\n\tenabled: false\n`,
+  `${LIMITS}${LIMITS}`,
+  `${LIMITS}---\nbanner: Welcome\n`,
+  `${LIMITS}refunds:\n  <<: *missing\n`,
   '',
 ]
 
@@ -78,9 +79,13 @@ test('the YAML command merges keys, and changes nothing if the file is invalid o
   symlinkSync(join(ROOT, 'node_modules', 'yaml'), join(directory, 'node_modules', 'yaml'))
   symlinkSync('../yaml/bin.mjs', join(directory, 'node_modules', '.bin', 'yaml'))
   const [command, file] = [unrunBlock('operations/moving-data', 'app.yaml'), join(directory, 'app.yaml')]
-  writeFileSync(file, 'paused: &paused\n  enabled: false\nrefunds:\n  <<: *paused\n  limit: 5\n')
+  writeFileSync(file, 'paused: &paused\n  enabled: false\ncheckout:\n  <<: *paused\n  limits:\n    north: 5\n')
   await succeeds(sh(command))
-  const applied = { 'app/paused/enabled': 'false', 'app/refunds/enabled': 'false', 'app/refunds/limit': '5' }
+  const applied = {
+    'app/paused/enabled': 'false',
+    'app/checkout/enabled': 'false',
+    'app/checkout/limits': '{"north":5}',
+  }
   expect(await content('app/')).toEqual(applied)
   rmSync(file)
   expect((await sh(command)).code).not.toBe(0)
