@@ -70,6 +70,15 @@ it.each([
 })
 
 it.each([
+  ['n3', 'it is running'],
+  ['n4', 'start it'],
+])('advises on the unreachable member %s by whether it responds to doctor', (name, advice) => {
+  const members = [member('n1'), member('n2'), member(name, { reachable: false })]
+  const [{ remedy }] = diagnose(nodesWith({ cluster: { members } }), NOW_MS)
+  expect(remedy).toContain(advice)
+})
+
+it.each([
   [8, 'quorate upgrade finish'],
   [9, 'quorate compact'],
 ])('reports once that deletions are no longer retained at cluster version %i', (clusterVersion, command) => {

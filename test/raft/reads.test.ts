@@ -124,6 +124,22 @@ describe('ReadIndex (§6.4)', () => {
     }
   })
 
+  test("the bound on follower reads does not apply to the leader's own", () => {
+    const bench = leading()
+    for (let id = 0; id < 5_000; id++) bench.raft.readIndex(id)
+    bench.pump()
+    bench.ackHeartbeat(1)
+    expect(confirmed(bench)).toHaveLength(5_000)
+  })
+
+  test("a deposed leader aborts its own reads, but not a follower's ids", () => {
+    const bench = leading()
+    bench.raft.readIndex(5)
+    bench.step({ type: 'read-index', term: 1, from: 'n3', id: 8, boot: 55 })
+    bench.step({ type: 'heartbeat', term: 2, commitIndex: 0, readRound: 0, lastIndex: 1 })
+    expect(aborted(bench)).toEqual([5])
+  })
+
   test('a response that confirms several rounds frees the slots of all of them', () => {
     const bench = leading()
     const ask = (id) => bench.raft.step({ type: 'read-index', term: 1, from: 'n3', to: 'n1', id, boot: 1 }).kind
