@@ -2,7 +2,7 @@
 // different bytes.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { ClientCore } from '../core.ts'
-import { leaderCheck } from '../connection/health-check.ts'
+import { nodeCheck } from '../connection/health-check.ts'
 import { header, isFromNode, unexpected } from '../connection/responses.ts'
 import { readChunks } from '../connection/streams.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
@@ -31,7 +31,7 @@ export async function* readBackup(core: ClientCore, options: CallOptions): Async
     const { endpoints, readFrom } = core.context
     // A frozen node looks like one that is copying. The backup goes to the node that has passed this check.
     if (endpoints.all.length > 1)
-      await supervisor.attempts.send(leaderCheck('backup'), { route: readFrom === 'first' ? 'first' : 'any' })
+      await supervisor.attempts.send(nodeCheck('backup'), { route: readFrom === 'first' ? 'first' : 'any' })
     yield* readChunks(supervisor, request)
   }
   yield* supervisor.stream(attempt, (failure) => (supervisor.hasBeenLive ? 'end' : retryUntilTimeout(failure)))

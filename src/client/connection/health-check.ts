@@ -25,18 +25,26 @@ export function checkEjectedEndpoints(host: CallHost): void {
   }
 }
 
-/** Succeeds if a node that has a leader responds. */
-export const leaderCheck = (name: string): ClientRequest<NodeHeaders | undefined> => ({
-  ...readRequest(name, '/version', requireLeader, { takesTimeout: false }),
+/** Succeeds if a node responds. */
+export const nodeCheck = (name: string, parse = requireNode): ClientRequest<NodeHeaders | undefined> => ({
+  ...readRequest(name, '/version', parse, { takesTimeout: false }),
   isApart: true,
 })
 
-function requireLeader(response: TransportResponse): NodeHeaders | undefined {
+/** Succeeds if a node that has a leader responds. */
+export const leaderCheck = (name: string): ClientRequest<NodeHeaders | undefined> => nodeCheck(name, requireLeader)
+
+function requireNode(response: TransportResponse): NodeHeaders | undefined {
   const node = nodeHeaders(response)
   // A gateway may pass only the routes under /v1.
-  if (response.status >= 400 && response.status < 500 && node === undefined) return undefined
-  expectStatus(response, 200)
-  if (node?.leaderName !== undefined) return node
+  if (response.status < 400 || response.status >= 500 || node !== undefined) expectStatus(response, 200)
+  return node
+}
+
+function requireLeader(response: TransportResponse): NodeHeaders | undefined {
+  const node = requireNode(response)
+  // A proxy may remove the names.
+  if (node === undefined || node.leaderName !== undefined) return node
   const message = 'the node has no leader'
   throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }
