@@ -280,18 +280,14 @@ test('a permit is granted beside keys of the application, but not if its own key
   expect(await codeOf(world.client.semaphore('q', 5).acquire())).toBe('LEASE_NOT_FOUND not-applied')
 })
 
-test('a few concurrent jobs all remove their old markers, and many skip most cleanups', async () => {
+test.each([1, 5, 256])('%i concurrent jobs that reuse their slots run in every period', async (jobs) => {
   const world = await recordedClient()
-  const runAll = (count, slot) =>
-    Promise.all(times(count, (nth) => world.client.runOnce(`job${nth}`, slot, () => {}, { rememberMs: 1_000 })))
-  await runAll(4, 'a')
-  expect(world.sizesOf('kv')).toHaveLength(4)
-  await runAll(256, 'b')
-  expect(world.inFlightMax).toBeLessThanOrEqual(16)
-  expect(world.sizesOf('kv').length).toBeOneOf([12, 13, 14])
-  await world.cluster.advance(2_000)
-  await runAll(4, 'c')
-  expect(await world.other.count('cron/job3/')).toBe(1)
+  for (let period = 0; period < 9; period++) {
+    const run = (nth) => world.client.runOnce(`job${nth}`, period % 4, () => {}, { rememberMs: 3_000 })
+    expect(await Promise.all(times(jobs, run))).toEqual(times(jobs, () => true))
+    await world.cluster.advance(2_000)
+  }
+  expect(await world.other.count('cron/')).toBe(2 * jobs)
 })
 
 test('no function starts after another one of its batch has closed the client', async () => {

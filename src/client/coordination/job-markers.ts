@@ -5,7 +5,6 @@
 //
 // Markers have no TTL, because each would take a lease. Instead, a run removes the old ones from one page of keys.
 import { isObject } from '../../lib/objects.ts'
-import type { Prng } from '../../lib/prng.ts'
 import type { ClientCore } from '../core.ts'
 import { pause } from '../connection/pause.ts'
 import { isOutage } from '../connection/supervisor.ts'
@@ -27,9 +26,6 @@ interface Marker {
 
 /** The removal of a page must fit in one transaction. */
 const PAGE_SIZE = 100
-const CLEANUPS_MAX = 4
-/** On average, a job still examines two markers for each one that it adds. */
-const SKIPS = { min: 0.4 * PAGE_SIZE, max: 0.6 * PAGE_SIZE } as const
 const JSON_TYPE = { contentType: 'application/json' }
 
 /** Clients of 0.9.0 recognize only exactly this text. */
@@ -84,29 +80,6 @@ export async function renewMarker(core: ClientCore, entry: Entry, call: CallOpti
   if (marker === undefined || nowMs === undefined || writtenMs === undefined) return
   if (nowMs - writtenMs < marker.rememberMs / 2) return
   await put(core, entry.key, markerText({ ...marker, atMs }), { ...call, ...JSON_TYPE, ifRevision: entry.revision })
-}
-
-/**
- * Limits the cleanups of a client, because each lists a page with a request of its own. While a few are in progress,
- * most runs skip theirs. The others are chosen at random, so that no job is always skipped.
- */
-export class Cleanups {
-  readonly #prng: Prng
-  #running = 0
-  #skipsLeft = 0
-
-  constructor(prng: Prng) {
-    this.#prng = prng
-  }
-
-  async runUnlessBusy(cleanup: () => Promise<void>): Promise<void> {
-    if (this.#running >= CLEANUPS_MAX) {
-      if (this.#skipsLeft === 0) this.#skipsLeft = this.#prng.between(SKIPS.min, SKIPS.max)
-      if (--this.#skipsLeft > 0) return
-    }
-    this.#running++
-    await cleanup().finally(() => this.#running--)
-  }
 }
 
 export async function removeOldMarkers(

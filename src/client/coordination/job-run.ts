@@ -8,7 +8,7 @@ import type { Entry } from '../entries/entry.ts'
 import { isRejectedByOtherStore } from '../connection/serving-store.ts'
 import { ClientError, type ClientErrorCode } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
-import { removeOldMarkers, renewMarker, writeMarker, type Cleanups } from './job-markers.ts'
+import { removeOldMarkers, renewMarker, writeMarker } from './job-markers.ts'
 import { lockInfoRequest, RELEASED, type Lock } from './lock.ts'
 import type { LockOptions } from './lock-queue.ts'
 
@@ -18,7 +18,6 @@ export interface JobHost {
   readonly withLock: <T>(name: string, body: (lock: Lock) => Promise<T>, options: LockOptions) => Promise<T>
   /** For each job, resolves when the client's last run has stopped waiting for the lock. */
   readonly queues: Map<string, Promise<unknown>>
-  readonly cleanups: Cleanups
 }
 
 export interface JobCall {
@@ -124,7 +123,7 @@ export class JobRun {
   }
 
   async #underLock(lock: Lock): Promise<Attempt> {
-    const { core, cleanups } = this.#host
+    const { core } = this.#host
     const { job, body, rememberMs = REMEMBER_MS_DEFAULT, supervisor } = this.#call
     const marker = await core.get(this.#key, this.#request)
     if (marker !== undefined) return { outcome: 'skipped', marker }
@@ -140,9 +139,9 @@ export class JobRun {
         !RELEASED.has(lock) && (lock.signal.aborted || (await isTakenAway(core, lock, error, this.#request)))
       return { outcome: isLost ? 'lost-lock' : outcome, error }
     }
-    await cleanups
-      .runUnlessBusy(() => removeOldMarkers(core, `cron/${job}/`, this.#key, this.#request))
-      .catch((error: unknown) => this.#reportUpkeep('its old markers remain', error))
+    await removeOldMarkers(core, `cron/${job}/`, this.#key, this.#request).catch((error: unknown) =>
+      this.#reportUpkeep('its old markers remain', error),
+    )
     return { outcome: 'completed' }
   }
 

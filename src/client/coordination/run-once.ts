@@ -2,7 +2,6 @@
 import { Supervisor } from '../connection/supervisor.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkFunction, checkOptions, checkText } from '../options/option-checks.ts'
-import { Cleanups } from './job-markers.ts'
 import { JobRun, type JobCall, type JobHost } from './job-run.ts'
 import type { LockOptions } from './lock-queue.ts'
 
@@ -22,7 +21,7 @@ export class Jobs {
   readonly #host: JobHost
 
   constructor(core: JobHost['core'], withLock: JobHost['withLock']) {
-    this.#host = { core, withLock, queues: new Map(), cleanups: new Cleanups(core.context.prng) }
+    this.#host = { core, withLock, queues: new Map() }
   }
 
   async runOnce(job: string, slot: string | number, body: JobCall['body'], options: RunOnceOptions): Promise<boolean> {
