@@ -82,7 +82,7 @@ export class Supervisor implements AttemptOwner {
   readonly attempts: ObjectAttempts
   readonly name: string
   /** The timeout for the object's calls. Undefined for the client's default. */
-  readonly timeoutMs: number | undefined
+  timeoutMs: number | undefined
   readonly #options: SupervisedObject
   /** Created on demand, because a lock that is free needs none. */
   #controller: AbortController | undefined

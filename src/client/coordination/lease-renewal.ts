@@ -223,10 +223,11 @@ export async function discardLease(
   core: ClientCore,
   lease: Pick<LeaseTerm, 'id' | 'ttlMs'>,
   timeoutMs: number | undefined,
+  onRevoked?: () => void,
 ): Promise<ClientError | undefined> {
   const { id, ttlMs } = lease
   const send = async (limitMs?: number): Promise<void> => {
-    await core.writeWhileClosing({ op: 'lease-revoke', lease: id }, 'revoke', limitMs).catch((error: unknown) => {
+    await core.writeWhileClosing({ op: 'lease-revoke', lease: id }, 'revoke', limitMs).then(onRevoked, (error) => {
       if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
     })
   }

@@ -39,7 +39,7 @@ export interface LockOptions extends RecoveryOptions {
   /**
    * Timeout for each request in milliseconds (1 to 60,000). Default: the client's `timeoutMs`. If neither is set, a
    * request can take up to 30 s on a slow cluster. To limit the wait for the lock, use `waitMs`. During an outage, the
-   * call keeps retrying for `waitMs` plus `timeoutMs`.
+   * call keeps retrying for `waitMs` plus `timeoutMs`. If only its renewals succeed, a waiter raises this timeout.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the wait, which rejects with ABORTED within a second. It does not release an acquired lock. */
@@ -220,9 +220,11 @@ class LockProtocol implements QueueProtocol<number> {
     entry.mayExist = true
     const result = await this.#attempt(supervisor, command).catch((error: unknown) => {
       if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
+      else entry.mayJoinLate = true
       if (this.#ticket?.isBlocking() === true) this.releaseTicket(undefined)
       throw error
     })
+    entry.mayJoinLate = false
     this.releaseTicket(result)
     return result.kind === 'replayed' ? result.result : result
   }

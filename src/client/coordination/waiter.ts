@@ -5,6 +5,7 @@
 // With a long TTL, that would block the queue. Such a waiter renews its lease more often, may be passed over while it
 // is silent, and claims its turn before it proceeds.
 import { WAITER_SILENCE_MS } from '../../api/commands.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
 import type { ClientCore } from '../core.ts'
 import type { Deadline } from '../connection/deadline.ts'
@@ -45,6 +46,8 @@ export interface WaiterEntry extends LeaseTerm {
   mustClaim: boolean
   /** Set by the protocol if the entry cannot get a turn. The waiter then removes it, and joins again. */
   isObsolete: boolean
+  /** Set by the protocol while a join has had no response. It can create the entry even after a revocation. */
+  mayJoinLate?: boolean
 }
 
 /** With a shorter TTL, an entry expires before it could be passed over. */
@@ -133,10 +136,13 @@ class Waiter<T> {
       return { turn, lease: new Lease(this.#core, entry, this.#protocol.isKey) }
     } catch (error) {
       supervisor.close()
-      if (this.#entry?.mayExist !== true) throw error
+      const entry = this.#entry
+      if (entry?.mayExist !== true) throw error
       const leftMs = Math.min(supervisor.newDeadline().leftMs, this.#options.deadline?.leftMs ?? Infinity)
-      const failure = await discardLease(this.#core, this.#entry, Math.max(1, Math.floor(leftMs)))
-      throw failure !== undefined && error instanceof ClientError ? withUnknownOutcome(error) : error
+      const onRevoked = (): void => void (entry.mayJoinLate = false)
+      const failure = await discardLease(this.#core, entry, Math.max(1, Math.floor(leftMs)), onRevoked)
+      const mayRemain = failure !== undefined || entry.mayJoinLate === true
+      throw mayRemain && error instanceof ClientError ? withUnknownOutcome(error) : error
     }
   }
 
@@ -204,8 +210,17 @@ class Waiter<T> {
   /** Unlike a holder, a waiter keeps renewing after its TTL, because leases do not expire during an outage. */
   #startRenewal(entry: WaiterEntry): Supervisor {
     const renewal = new Supervisor(this.#core, { name: 'keepAlive', signal: this.#supervisor.signal, isNested: true })
-    renewal.endAfter(keepRenewing(this.#core, renewal, entry)).catch(() => (entry.isGone = true))
+    const renewing = keepRenewing(this.#core, renewal, entry, ({ sentAtMs }) => this.#onRenewed(sentAtMs))
+    renewal.endAfter(renewing).catch(() => (entry.isGone = true))
     return renewal
+  }
+
+  /** If only the renewals succeed, the timeout is too short. The waiter would hold a turn without learning of it. */
+  #onRenewed(sentAtMs: number): void {
+    const supervisor = this.#supervisor
+    const { timeoutMs, isExact } = supervisor.newDeadline()
+    if (!isExact || supervisor.lastError === undefined || sentAtMs <= supervisor.sinceMs) return
+    supervisor.timeoutMs = Math.min(Math.max(2 * timeoutMs, WIRE_LIMITS.timeoutMsDefault), WIRE_LIMITS.timeoutMsMax)
   }
 
   /** Makes the next attempt join the queue again, and returns the error that ends this one. */
