@@ -103,6 +103,66 @@ it.each(CASES)('a rewrite repairs the %s %s of state/1%s (seed %i)', async (dama
   await current.close()
 })
 
+const LOG_DAMAGES = {
+  ...Object.fromEntries(
+    Object.entries(DAMAGES).map(([name, damage]) => [name, (path, bytes, at) => fs.writeFile(path, damage(bytes, at))]),
+  ),
+  deleted: (path) => fs.rm(path),
+  'replaced by its first batch': (path, bytes) =>
+    fs.rm(path).then(() => fs.writeFile(path, bytes.subarray(0, [...logRecords(bytes, 0)][0][1]))),
+}
+const STOPS = Object.keys(LOG_DAMAGES).flatMap((damage) =>
+  ['', '/records/0-0'].flatMap((database) => [0, 3].map((writes) => [database, damage, writes, seedsOr(1)[0]])),
+)
+
+async function writeBatches(state, count) {
+  for (let nth = 0; nth < count; nth++) {
+    await new Writer(state).entry([[`key ${state.meta.revision}`, Buffer.alloc(9_001, nth)]])
+    await state.drain()
+  }
+}
+
+async function expectIntact(fixture, state) {
+  const { current } = await fixture.open(GROWING)
+  expect(current.persisted).toEqual(state.persisted)
+  await current.scrub()
+  await current.close()
+}
+
+it.each(STOPS)('a stop survives a log of state/1%s that was %s %i writes ago (seed %i)', async (...row) => {
+  const [database, damage, writes] = row
+  const { fixture, state, where } = await open(0)
+  await writeBatches(state, 5)
+  const path = await logIn(where + database)
+  const bytes = await fs.readFile(path)
+  await LOG_DAMAGES[damage](path, bytes, new Prng(row.join()).below(bytes.length >> 1))
+  await writeBatches(state, writes)
+  await state.close()
+  await expectIntact(fixture, state)
+})
+
+it('a stop with intact logs writes no table, and one without writes leaves the logs empty', async () => {
+  const { fixture, state, where } = await open(0)
+  await writeBatches(state, 5)
+  const files = await fs.readdir(where, { recursive: true })
+  await state.close()
+  expect(await fs.readdir(where, { recursive: true })).toEqual(files)
+  await expectIntact(fixture, state)
+  expect((await fs.stat(await logIn(`${where}/records/0-0`))).size).toBe(0)
+})
+
+it('a state with emptied logs survives a crash during its repair', async () => {
+  const { fixture, states, state, where } = await open(0)
+  await writeBatches(state, 5)
+  for (const database of ['', '/records/0-0']) await fs.truncate(await logIn(where + database))
+  await expect(state.openSnapshot()).rejects.toThrow('its files are damaged')
+  const crashed = await levelFixture()
+  onTestFinished(() => crashed.dispose())
+  onNext('prepareCopy', () => fs.cp(fixture.directory, crashed.directory, { recursive: true }))
+  await states.rewrite()
+  await expectIntact(crashed, state)
+})
+
 it('a log that ends after any earlier batch is never used, also if the later ones only removed history', async () => {
   const { state, where } = await open()
   await state.drain()

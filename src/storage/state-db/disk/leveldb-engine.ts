@@ -18,6 +18,7 @@ import { isRecordKey } from '../format/keys.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { BEFORE_RECORDS, SliceCompactor } from './leveldb-slices.ts'
+import { findDamagedLog } from './log-damage.ts'
 import type { DatabaseOptions } from './leveldb-options.ts'
 
 type Database = ClassicLevel<Buffer, Buffer>
@@ -72,6 +73,7 @@ class LevelDbEngine implements Engine {
   readonly #onClose: (() => void) | undefined
   readonly #slices: SliceCompactor
   #logBytes = 0
+  #hasWritten = false
 
   constructor(db: Database, where: string, maxFileSize: number, onClose: (() => void) | undefined) {
     this.#db = db
@@ -89,6 +91,7 @@ class LevelDbEngine implements Engine {
   }
 
   batch(): EngineBatch {
+    this.#hasWritten = true
     return new LevelDbBatch(this.#db, this.#where)
   }
 
@@ -155,10 +158,17 @@ class LevelDbEngine implements Engine {
   async close(): Promise<void> {
     this.#onClose?.()
     this.#slices.close()
-    // If the log file was deleted, only the memtable has the latest batches. The next opening reports any other loss.
-    const names = await fs.readdir(this.#db.location).catch(() => undefined)
-    if (names?.some((name) => name.endsWith('.log')) === false) await this.flushMemtable()
+    // A flush could take seconds on a slow disk, so it is left to the next opening unless the logs would lose batches.
+    if (this.#hasWritten && !(await this.#hasIntactLogs().catch(() => false))) await this.flushMemtable()
+    this.#hasWritten = false
     await this.#db.close()
+  }
+
+  /** One more write reveals a log that was truncated, where it leaves a gap, or replaced, which then does not grow. */
+  async #hasIntactLogs(): Promise<boolean> {
+    const before = await logBytesIn(this.#where)
+    await this.#db.del(BEFORE_RECORDS)
+    return (await logBytesIn(this.#where)) > before && (await findDamagedLog(this.#where, 1)) === undefined
   }
 }
 

@@ -1,4 +1,4 @@
-// Checks the LevelDB logs of a copy, because LevelDB would skip a damaged part without an error. A copy is made between
+// Checks LevelDB's logs, because LevelDB would skip a damaged part without an error. They are checked or copied between
 // two writes, so an incomplete end is damage too.
 import { createReadStream, promises as fs } from 'node:fs'
 import { StateCorruptionError } from '../format/errors.ts'
@@ -7,9 +7,17 @@ import { databasesIn, isIntact } from './torn-manifest.ts'
 
 /** Throws if a log of any database of the state in `where` is damaged. */
 export async function checkLogs(where: string): Promise<void> {
-  for (const database of await databasesIn(where))
-    for (const log of (await fs.readdir(database)).filter((name) => name.endsWith('.log')))
-      if (await isDamaged(`${database}/${log}`)) throw new StateCorruptionError(database, `${log} is corrupt`)
+  for (const database of await databasesIn(where)) {
+    const log = await findDamagedLog(database)
+    if (log !== undefined) throw new StateCorruptionError(database, `${log} is corrupt`)
+  }
+}
+
+/** Returns the name of a log that is damaged, or has fewer than `bytesMin`. */
+export async function findDamagedLog(database: string, bytesMin = 0): Promise<string | undefined> {
+  for (const log of (await fs.readdir(database)).filter((name) => name.endsWith('.log')))
+    if ((await fs.stat(`${database}/${log}`)).size < bytesMin || (await isDamaged(`${database}/${log}`))) return log
+  return undefined
 }
 
 /** No fragment crosses a block, so each block is checked alone. */

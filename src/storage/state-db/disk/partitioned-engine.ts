@@ -331,6 +331,8 @@ export class PartitionedEngine implements StateEngine {
       this.#store = target.#store
     }
     try {
+      // This makes damaged logs unnecessary, so the state opens again even if its repair is interrupted.
+      for (const database of this.#layout.databases) await database.flushMemtable()
       for (const [database, mirror] of unused) database.beginMirror(mirror)
       for (const partition of this.#stored) if (partition !== first) await mirrorPartition(partition)
       const existing = [...unused.keys()]
