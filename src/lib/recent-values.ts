@@ -5,13 +5,13 @@ export const RECENT_MINUTES = 10
 const minuteOf = (ms: number): number => Math.floor(ms / 60_000)
 
 export class RecentValues {
-  /** Oldest first. A minute without values has no bucket. */
+  /** Newest first. A minute without values has no bucket. */
   #buckets: { readonly minute: number; sum: number; max: number }[] = []
 
   add(value: number, nowMs: number): void {
     const minute = minuteOf(nowMs)
-    if (this.#buckets.at(-1)?.minute !== minute) this.#buckets = [...this.#recent(nowMs), { minute, sum: 0, max: 0 }]
-    const bucket = this.#buckets.at(-1)!
+    if (this.#buckets[0]?.minute !== minute) this.#buckets = [{ minute, sum: 0, max: 0 }, ...this.#recent(nowMs)]
+    const bucket = this.#buckets[0]!
     bucket.sum += value
     bucket.max = Math.max(bucket.max, value)
   }

@@ -1,6 +1,7 @@
 // `quorate clients`, `quorate locks` and `doctor` against real nodes with accounts, as an administrator and as an
 // account that may see only the status.
 import { readFileSync, writeFileSync } from 'node:fs'
+import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
@@ -176,6 +177,47 @@ it('lists the locks that an account may use, and counts those who gave up', asyn
   const [, lease] = /to release it: quorate lease revoke (\w+)/.exec(stdout)
   expect((await quorate('admin', 'lease', 'revoke', lease)).exitCode).toBe(0)
   await (await waiting).release()
+})
+
+it('does not blame the cluster for a revision that does not exist', async () => {
+  const client = clientOf('shop', { name: 'ahead' })
+  const options = { minRevision: 1_000_000, timeoutMs: 1_500 }
+  const waits = [
+    () => client.get('shop/key', options),
+    () => client.get('shop/key', { ...options, consistency: 'stale' }),
+    () => client.count('shop/', options),
+    () => send(1, 'GET', '/v1/kv/shop/key?minRevision=1000000&timeout=1s'),
+  ]
+  for (let round = 0; round < 2; round++) await Promise.allSettled(waits.map((wait) => wait()))
+  const { members } = JSON.parse(
+    (await send(0, 'GET', '/v1/diagnostics', { authorization: `Bearer ${tokens.admin}` })).text,
+  )
+  const timeouts = members.flatMap(({ failures = [] }) => failures).filter(({ code }) => code === 'TIMEOUT')
+  expect(new Set(timeouts.map(({ cause }) => cause))).toEqual(new Set(['request']))
+  expect((await quorate('admin', 'doctor')).stdout).toContain('waits for a revision that does not exist')
+})
+
+it('counts each request of one connection for the caller that its headers and parameters name', async () => {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  onTestFinished(() => agent.destroy())
+  const put = (query, more) =>
+    new Promise((resolve, reject) => {
+      const headers = { authorization: `Bearer ${tokens.shop}`, 'x-forwarded-for': '203.0.113.9', ...more }
+      request(`${cluster.urls[0]}/v1/kv/shop/same${query}`, { method: 'PUT', agent, headers }, (response) =>
+        response.resume().on('end', resolve),
+      )
+        .on('error', reject)
+        .end()
+    })
+  const named = { 'quorate-client': 'named' }
+  for (const [query, headers] of [[''], [''], ['', named], ['', named], [''], ['?client=author'], [''], ['']])
+    await put(query, headers)
+  const rows = (await json('admin', 'clients')).clients.filter(({ address }) => address === '203.0.113.9')
+  expect(rows).toMatchObject([
+    { writes: 5, connections: 1 },
+    { name: 'named', writes: 2, connections: 0 },
+    { name: 'author', writes: 1, connections: 0 },
+  ])
 })
 
 const clients = (...urls) => run(['clients', '--endpoints', urls.join(), '--timeout', '60s'])

@@ -283,6 +283,22 @@ describe('the read path', () => {
     expect(outcome.heard.length).toBe(1)
   })
 
+  it.each([
+    ['was current when the read arrived', 0, true, 'future-revision'],
+    ['was last current before that', 50, true, undefined],
+    ['has never been current', 0, false, undefined],
+  ])('a revision is known not to exist only as follows: the node %s', (_, ageMs, isConfirmed, reason) => {
+    fixture.probe()
+    if (isConfirmed) fixture.reads.onConfirmed([{ id: fixture.asked[0], index: 0 }])
+    fixture.advance(ageMs)
+    const outcomes = [fixture.read({ consistency: 'stale', minRevision: 2 }), fixture.read({ minRevision: 1 })]
+    fixture.advance(5_000)
+    expect(outcomes.map(({ heard: [error] }) => [error.code, error.details.reason])).toEqual([
+      ['TIMEOUT', reason],
+      ['TIMEOUT', undefined],
+    ])
+  })
+
   it('the revision of a result is never below that of its entry', () => {
     fixture.onDisk = []
     const outcome = fixture.read({ consistency: 'stale' })

@@ -44,6 +44,8 @@ export type BatchItemResponse =
       /** The limit that was reached. A later release can send names that this one does not know. */
       readonly limit?: string | undefined
       readonly detail: string
+      /** The `reason` of the error's details. It is not encoded. */
+      readonly reason?: unknown
     }
 
 /** `bytesExpected` sets the initial buffer size, which avoids reallocations. */

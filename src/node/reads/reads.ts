@@ -304,7 +304,7 @@ export class Reads {
     for (const { reads } of this.#confirmed)
       for (const read of reads) if (!read.isDone && now >= read.deadlineMs) this.#resolve(read, notCaughtUp(read))
     for (const read of this.#waiting.values()) {
-      if (now >= read.deadlineMs) this.#resolve(read, timedOut(read))
+      if (now >= read.deadlineMs) this.#resolve(read, timedOut(read, this.#awaitsFutureRevision(read)))
     }
     for (const read of this.#joining) if (now >= read.heldUntilMs) this.#resolve(read, noLeader())
     this.#joining = this.#joining.filter((read) => !read.isDone)
@@ -313,6 +313,11 @@ export class Reads {
     this.#forgetIdleRounds()
     this.#retryRounds(now)
     this.retry()
+  }
+
+  /** Whether this node has been current since the read arrived, and still lacks its revision. */
+  #awaitsFutureRevision({ options: { minRevision = 0, timeoutMs }, deadlineMs }: PendingRead): boolean {
+    return minRevision > this.#port.revision && (this.#freshAtMs ?? -Infinity) >= deadlineMs - timeoutMs
   }
 
   /** Only one overdue round without readers is kept, as the freshness probe. */
@@ -481,11 +486,12 @@ export function toEntry(record: LatestRecord): KeyEntry | undefined {
   return { key, value, contentType, createRevision, modRevision: record.at.revision, version, lease, origin }
 }
 
-function timedOut(read: PendingRead): QuorateError {
+function timedOut(read: PendingRead, isFuture = false): QuorateError {
   const { timeoutMs, minRevision } = read.options
   const what =
     minRevision === undefined ? 'The read was not confirmed' : `This node did not reach revision ${minRevision}`
-  return new QuorateError('TIMEOUT', `${what} within ${timeoutMs} ms.`, { outcome: 'not-applied' })
+  const details = isFuture ? { reason: 'future-revision' } : {}
+  return new QuorateError('TIMEOUT', `${what} within ${timeoutMs} ms.`, { outcome: 'not-applied', details })
 }
 
 function notCaughtUp({ options }: PendingRead): QuorateError {

@@ -10,6 +10,7 @@ export type RequestAccess = 'read' | 'write'
 export interface RequestFailure {
   readonly code: ErrorCode
   readonly detail: string
+  readonly reason?: unknown
 }
 
 /** What a request has done since it was last counted. */
@@ -48,7 +49,8 @@ const JUST_NOW_MS = 1_500
 /** Failures that are further apart are unrelated. */
 const INTERVAL_MS_MAX = 30_000
 
-function causeOf(code: ErrorCode, durationMs: number): FailureSeries['cause'] {
+function causeOf({ code, reason }: RequestFailure, durationMs: number): FailureSeries['cause'] {
+  if (reason === 'future-revision') return 'request'
   if (code === 'LOCKED') return 'lock'
   if (code === 'TIMEOUT' && durationMs < SHORT_TIMEOUT_MS) return 'short-timeout'
   return UNPREDICTABLE.has(code) || OUTAGES.has(code) ? 'cluster' : 'request'
@@ -100,16 +102,16 @@ export class CallerRecord {
     this.#extendSeries(failure, access, nowMs, durationMs)
   }
 
-  #extendSeries({ code, detail }: RequestFailure, access: RequestAccess, nowMs: number, durationMs: number): void {
-    const cause = causeOf(code, durationMs)
+  #extendSeries(failure: RequestFailure, access: RequestAccess, nowMs: number, durationMs: number): void {
+    const cause = causeOf(failure, durationMs)
     const all = (this.#series ??= new Map<FailureSeries['cause'], Series>())
     const known = all.get(cause)
     const before = known !== undefined && nowMs - known.lastAtMs < RECENT_MS ? known : undefined
     const intervalMs = Math.max(durationMs, nowMs - (before?.lastAtMs ?? nowMs))
     all.delete(cause)
     all.set(cause, {
-      code,
-      detail: ownText(withoutSecrets(detail).slice(0, DETAIL_LENGTH_MAX)),
+      code: failure.code,
+      detail: ownText(withoutSecrets(failure.detail).slice(0, DETAIL_LENGTH_MAX)),
       access,
       count: (before?.count ?? 0) + 1,
       firstAtMs: before?.firstAtMs ?? nowMs,

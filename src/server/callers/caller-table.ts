@@ -2,7 +2,13 @@
 //
 // Callers with and without an account have a limit each, so strangers cannot push out the others. At a limit, the
 // account with the most records loses the one that has been idle for the longest.
-import { callerActivity, keyOfCaller, type CallerActivity, type FailureSeries } from '../../api/json/callers.ts'
+import {
+  callerActivity,
+  keyOfCaller,
+  type CallerActivity,
+  type CallerIdentity,
+  type FailureSeries,
+} from '../../api/json/callers.ts'
 import { count, flag, list, object, orNull, type Infer } from '../../api/json/shape.ts'
 import { DAY_MS, MINUTE_MS } from '../../lib/duration.ts'
 import { RECENT_MINUTES } from '../../lib/recent-values.ts'
@@ -48,19 +54,22 @@ export class CallerTable {
     const { record: last } = sender
     const isCurrent = last !== undefined && !last.isForgotten && (last.identity.account ?? '') === account
     if (isCurrent && nowMs - last.movedAtMs < ORDER_MS) return last
-    const identity = isCurrent ? last.identity : sender.identity()
+    return (sender.record = this.#moveToEnd(isCurrent ? last.identity : sender.identity(), account, nowMs))
+  }
+
+  #moveToEnd(identity: CallerIdentity, account: string, nowMs: number): CallerRecord {
     const key = keyOfCaller(identity)
     let record = this.#byAccount.get(account)?.get(key)
     if (record === undefined) {
       if (this.#isFull(account)) this.#forgetOne(account)
       record = new CallerRecord(++this.#lastNumber, identity, nowMs)
       this.#all.add(record)
-    } else if (nowMs - record.movedAtMs < ORDER_MS) return (sender.record = record)
+    } else if (nowMs - record.movedAtMs < ORDER_MS) return record
     const records = this.#byAccount.get(account) ?? new Map<string, CallerRecord>()
     records.delete(key)
     this.#byAccount.set(account, records.set(key, record))
     record.movedAtMs = nowMs
-    return (sender.record = record)
+    return record
   }
 
   #isFull(account: string): boolean {

@@ -10,31 +10,31 @@ import type { RequestAccess, RequestCounts, RequestFailure } from './caller-reco
 import type { CallerTable } from './caller-table.ts'
 import type { Sender } from './sender.ts'
 
-const noCounts = (): RequestCounts => ({ read: 0, write: 0, failures: 0, failure: undefined, writtenKey: undefined })
-
-export class RequestActivity {
+/** It has the counts itself, which saves an allocation for each request. */
+export class RequestActivity implements RequestCounts {
+  read = 0
+  write = 0
+  failures = 0
+  failure: RequestFailure | undefined
+  writtenKey: KeyString | undefined
+  sender: Sender
   readonly #table: CallerTable
-  #sender: Sender
-  /** Undefined after `finish`, until a stream does more. */
-  #pending: RequestCounts | undefined = noCounts()
+  #isCounted = false
 
   constructor(table: CallerTable, sender: Sender) {
     this.#table = table
-    this.#sender = sender
-  }
-
-  get #counts(): RequestCounts {
-    return (this.#pending ??= noCounts())
+    this.sender = sender
   }
 
   /** Counts items of a batch or a stream. A request without any counts as one. */
   count(access: RequestAccess, items = 1): void {
-    this.#counts[access] += items
+    if (access === 'read') this.read += items
+    else this.write += items
   }
 
   onSubmit(command: ClientCommand, node: Pick<NodeOperations, 'abandonedLockOf'>): void {
     const author = 'annotation' in command ? command.annotation?.client : undefined
-    if (author !== undefined) this.#sender = this.#sender.withAuthor(author)
+    if (author !== undefined) this.sender = this.sender.withAuthor(author)
     const lock = node.abandonedLockOf(command)
     if (lock !== undefined) this.gaveUpOn(lock)
   }
@@ -46,7 +46,7 @@ export class RequestActivity {
         : isKeyCommand(command)
           ? writtenKeyOf(command, result)
           : undefined
-    if (key !== undefined) this.#counts.writtenKey = key
+    if (key !== undefined) this.writtenKey = key
   }
 
   onBatchItem(item: BatchItemResponse): void {
@@ -56,10 +56,10 @@ export class RequestActivity {
   }
 
   /** An error that describes the data is a result, not a failure. A lost fence shares its code with a condition. */
-  onError({ code, detail, reason }: RequestFailure & { readonly reason?: unknown }): void {
+  onError({ code, detail, reason }: RequestFailure): void {
     const isResult =
       code === 'KEY_NOT_FOUND' || code === 'LOCKED' || (code === 'PRECONDITION_FAILED' && reason !== 'fenced')
-    if (!isResult) this.#fail({ code, detail })
+    if (!isResult) this.#fail({ code, detail, reason })
   }
 
   /** Names the holder, because a busy lock has another one by the time that somebody looks. */
@@ -70,17 +70,20 @@ export class RequestActivity {
   }
 
   #fail(failure: RequestFailure): void {
-    this.#counts.failures++
-    this.#counts.failure ??= failure
+    this.failures++
+    this.failure ??= failure
   }
 
   /** A stream may call this repeatedly. */
   finish(access: RequestAccess, nowMs = performance.now(), durationMs = 0): void {
-    const counts = this.#pending
-    if (counts === undefined) return
-    this.#pending = undefined
-    if (counts.read + counts.write === 0) counts[access] = 1
-    this.#table.recordOf(this.#sender, nowMs).add(counts, access, nowMs, durationMs)
+    if (this.read + this.write === 0) {
+      if (this.#isCounted && this.failure === undefined && this.writtenKey === undefined) return
+      this.count(access)
+    }
+    this.#table.recordOf(this.sender, nowMs).add(this, access, nowMs, durationMs)
+    this.#isCounted = true
+    this.read = this.write = this.failures = 0
+    this.failure = this.writtenKey = undefined
   }
 }
 

@@ -22,6 +22,8 @@ export class Sender {
   readonly arrivedAtMs = performance.now()
   /** The table's record of this sender, as of its last request. */
   record: CallerRecord | undefined
+  /** The next request of its connection needs another instance, even if it has the same headers. */
+  isSpent = false
   readonly #connection: object
   readonly #forwardedFor: unknown
   readonly #nameHeader: string | undefined
@@ -55,7 +57,7 @@ export class Sender {
       credentials === this.credentials &&
       headers[FORWARDED_FOR] === this.#forwardedFor &&
       headers[NAME] === this.#nameHeader &&
-      this.#author === ''
+      !this.isSpent
     )
   }
 
@@ -64,6 +66,7 @@ export class Sender {
     if (name === this.#author || this.#nameHeader !== undefined) return this
     const named = new Sender(this.#connection, this.client, this.credentials, {})
     named.#author = name
+    this.isSpent = named.isSpent = true
     return named
   }
 

@@ -2,6 +2,7 @@
 // these steps do not depend on how the request arrived.
 import { assert } from '../../../lib/assert.ts'
 import { RequestActivity } from '../../callers/request-activity.ts'
+import type { Sender } from '../../callers/sender.ts'
 import type { HttpContext } from '../context.ts'
 import type { HttpEndpoint } from '../endpoint.ts'
 import type { HttpReply, HttpRequest, IncomingRequest } from '../exchange.ts'
@@ -35,12 +36,17 @@ export class Dispatcher {
     meter.countsOf('/v1/batch', 'POST')
   }
 
-  /** Starts measuring a request. The adapter then creates its reply and calls `serve` or `reject`. */
-  receive({ method, target, route, headers, connection, body }: IncomingRequest): HttpRequest {
+  /**
+   * Starts measuring a request. The adapter then creates its reply and calls `serve` or `reject`.
+   * @param last The sender of the connection's previous request, if that had the same headers. It saves a lookup.
+   */
+  receive({ method, target, route, headers, connection, body }: IncomingRequest, last?: Sender): HttpRequest {
     const record = new RequestRecord(this.#meter)
     record.begin(this.#meter.countsOf(route, method), target, headers['traceparent'] as string | undefined)
-    if (method !== 'OPTIONS' && !PUBLIC_ROUTES.has(route))
-      record.activity = new RequestActivity(this.#meter.callers, this.#responder.senderOf(connection, headers))
+    if (method !== 'OPTIONS' && !PUBLIC_ROUTES.has(route)) {
+      const sender = last === undefined || last.isSpent ? this.#responder.senderOf(connection, headers) : last
+      record.activity = new RequestActivity(this.#meter.callers, sender)
+    }
     return { method, target, route, headers, connection, body, record, memory: undefined }
   }
 

@@ -6,6 +6,7 @@
 import type { Socket } from 'node:net'
 import { EMPTY_BYTES } from '../../../lib/bytes.ts'
 import { contained } from '../../../lib/contain.ts'
+import type { Sender } from '../../callers/sender.ts'
 import type { ClientConnections, TrackedConnection } from '../connections/connections.ts'
 import { closeLingering } from '../connections/lingering-close.ts'
 import type { BodyStream } from '../exchange.ts'
@@ -36,6 +37,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
   readonly #options: FastPathOptions
   /** The head of the latest request. */
   #head: RequestHead | undefined
+  #sender: Sender | undefined
   /** The current response, until the socket has accepted it. */
   #reply: SocketReply | undefined
   /** The body that is still arriving, possibly after an error response. */
@@ -111,17 +113,13 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     const { method, target, route, fields } = head
     if (this.#head === undefined && !connections.isClosing)
       this.socket.setTimeout(connections.server.keepAliveTimeout + HTTP_LIMITS.keepAliveGraceMs)
+    const lastSender = fields === this.#head?.fields ? this.#sender : undefined
     this.#head = head
     this.#isEnding = fields.isLast
     this.lastUse = connections.nextUse()
-    const request = dispatcher.receive({
-      method,
-      target,
-      route,
-      headers: fields.headers,
-      connection: this.socket,
-      body,
-    })
+    const incoming = { method, target, route, headers: fields.headers, connection: this.socket, body }
+    const request = dispatcher.receive(incoming, lastSender)
+    this.#sender = request.record.activity?.sender
     this.#reply = new SocketReply(request, this)
     // A body that is still arriving would be discarded unless its handler starts now.
     if (connections.burst.isActive && body instanceof Uint8Array) this.#serveAfterBurst(this.#reply)

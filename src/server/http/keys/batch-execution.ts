@@ -186,8 +186,8 @@ class PendingBatch {
 const LEFT_OUT: BatchItemResponse = { kind: 'left-out' }
 
 function errorOf(error: QuorateError, isRead: boolean): BatchItemResponse {
-  const { retryAfterMs, limit } = problemOf(error, isRead)
+  const { retryAfterMs, limit, reason } = problemOf(error, isRead)
   const outcome = isRead ? 'not-applied' : error.outcome
   const again = retryAfterMs === undefined ? {} : { retryAfterMs }
-  return { kind: 'error', code: error.code, outcome, detail: error.message, limit, ...again }
+  return { kind: 'error', code: error.code, outcome, detail: error.message, limit, reason, ...again }
 }
