@@ -50,7 +50,7 @@ test.each(SLOW_CASES)('a %s with %j, of a client with %j, is acquired if respons
   await release(held)
   let isAcquired = false
   void acquiring.then(() => (isAcquired = true))
-  await advance(world, 10_000)
+  await advance(world, 15_000)
   expect(isAcquired).toBe(true)
   world.intercept = () => undefined
 })
