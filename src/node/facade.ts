@@ -326,6 +326,8 @@ export interface NodeInfo {
   readonly lacksLeader: boolean
   /** For a few seconds, this node has not applied the log up to any index that a leader has confirmed. */
   readonly isBehind?: boolean
+  /** This node is a follower whose state is 8 seconds behind the cluster, although it may keep applying entries. */
+  readonly isLagging?: boolean
   /**
    * The name of the store, and after a space its id, which changes when the store is restored or created again. The id
    * of `main` is its `life`, and is omitted while that is null.

@@ -179,7 +179,7 @@ export class Settings<D extends object> implements AsyncDisposable {
 
   /**
    * Whether the settings have caught up with the store. This can remain true for 12 seconds after they have fallen
-   * behind.
+   * behind their node, and for 20 seconds if that node falls behind the cluster.
    */
   get isCurrent(): boolean {
     return this.state === 'live'

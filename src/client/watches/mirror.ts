@@ -137,7 +137,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
 
   /**
    * Whether the mirror has caught up with the store. This can remain true for 12 seconds after the mirror has fallen
-   * behind.
+   * behind its node, and for 20 seconds if that node falls behind the cluster.
    */
   get isCurrent(): boolean {
     return this.state === 'live'

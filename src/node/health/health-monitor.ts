@@ -6,7 +6,7 @@ import type { Logger, PeerTransport } from '../ports.ts'
 import { ProgressMeter, type ProgressSources } from './progress-meter.ts'
 import { SlowPartLog } from './slow-part-log.ts'
 import { slowParts, type PeerFacts, type SlowPart } from './slow-parts.ts'
-import { decideStall, isProgressing, isStateStall, STALL_MS, type Stall } from './stall.ts'
+import { decideStall, isLagging, isProgressing, isStateStall, STALL_MS, type Stall } from './stall.ts'
 
 export interface HealthSources extends ProgressSources {
   readonly transport: Pick<PeerTransport, 'roundTripMs' | 'connectionProblem'>
@@ -20,6 +20,7 @@ export class HealthMonitor {
   readonly #slowLog: SlowPartLog
   #stall: Stall | undefined
   #isProgressing = false
+  #isLagging = false
   #slow: readonly SlowPart[] = []
 
   constructor(sources: HealthSources) {
@@ -41,6 +42,10 @@ export class HealthMonitor {
     return this.#isProgressing
   }
 
+  get isLagging(): boolean {
+    return this.#isLagging
+  }
+
   /** Whether this node leads, and the peer responds without storing entries. */
   isPeerStalled(peer: NodeId): boolean {
     return this.#meter.replicationWaitMs(peer) >= STALL_MS
@@ -58,6 +63,7 @@ export class HealthMonitor {
     this.#slow = slowParts(facts, driver.measures.recentSyncs.estimateMs!, this.#peers())
     this.#slowLog.note(this.#slow, clock.now())
     this.#isProgressing = driver.isActive && reads.freshAtMs !== undefined && isProgressing(facts)
+    this.#isLagging = isLagging(facts)
     const wasStalled = this.#stall !== undefined
     const stall = decideStall(facts, wasStalled)
     this.#stall = stall

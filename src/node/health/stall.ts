@@ -45,6 +45,7 @@ const RECOVERED_MS = STALL_MS / 2
  * and one of them must stay in service.
  */
 const LEADER_BEHIND_FACTOR = 4
+export const LEADER_BEHIND_MS = LEADER_BEHIND_FACTOR * STALL_MS
 
 export function decideStall(facts: ProgressFacts, wasStalled: boolean): Stall | undefined {
   const exceeding = (limitMs: number): StallCause | undefined =>
@@ -53,6 +54,10 @@ export function decideStall(facts: ProgressFacts, wasStalled: boolean): Stall | 
   const cause = exceeding(RECOVERED_MS)
   return cause && { cause, reason: describeWait(facts, cause) }
 }
+
+/** Never true for the leader, where clients continue if all nodes are slow. Its own stall ends its leadership. */
+export const isLagging = ({ role, waitedMs }: ProgressFacts): boolean =>
+  role === 'follower' && waitedMs.behind >= STALL_MS
 
 /** Whether the node cannot keep its state current, although its log works. Another member could then lead instead. */
 export const isStateStall = ({ cause }: Stall): boolean => cause === 'state' || cause === 'apply' || cause === 'behind'

@@ -167,13 +167,13 @@ export class MembershipManager {
     })
   }
 
-  /** Whether the member has responded within the last election timeout. Valid only on the leader. */
-  isAlive(id: NodeId): boolean {
-    return this.#health.isAlive(id)
+  /** Valid only on the leader. */
+  get health(): PeerHealth {
+    return this.#health
   }
 
   get tolerance(): number {
-    return toleranceOf(this.#parts.roster.configuration, (id) => this.#health.isAlive(id))
+    return toleranceOf(this.#parts.roster.configuration, (id) => this.#health.isAlive(id) && !this.#health.isBehind(id))
   }
 
   /** Fails all pending requests when the node stops. */

@@ -2,11 +2,19 @@
 import type { LogIndex, NodeId, PeerStatus, RaftNode, Term } from '../../raft/index.ts'
 import type { Clock } from '../ports.ts'
 import { BacklogTimer, USUAL_BACKLOG_MS_MAX } from '../backlog-timer.ts'
+import { STALL_MS } from '../health/stall.ts'
 
 interface Observed {
   isAlive: boolean
   /** When `isAlive` last changed, or when this node became the leader. */
   sinceMs: number
+}
+
+/** The end of the leader's log, and its commit index, at one time. */
+interface Mark {
+  readonly atMs: number
+  readonly index: LogIndex
+  readonly commitIndex: LogIndex
 }
 
 export interface HealthLimits {
@@ -24,8 +32,8 @@ export class PeerHealth {
   readonly #storing = new Map<NodeId, BacklogTimer>()
   #peers = new Map<NodeId, PeerStatus>()
   #term: Term = 0
-  /** Samples of the last log index, oldest first. They cover the longest time that `lagEntries` tolerates. */
-  #marks: { readonly atMs: number; readonly index: LogIndex }[] = []
+  /** Oldest first. They cover the longest lag that is tolerated. */
+  #marks: Mark[] = []
 
   constructor(raft: RaftNode, clock: Clock, limits: HealthLimits) {
     this.#raft = raft
@@ -35,7 +43,7 @@ export class PeerHealth {
 
   /** Call periodically while this node is the leader. */
   observe(): void {
-    const { term, lastIndex } = this.#raft
+    const { term, lastIndex, commitIndex } = this.#raft
     const now = this.#clock.now()
     const { timeoutMs } = this
     if (term !== this.#term) {
@@ -44,8 +52,8 @@ export class PeerHealth {
       this.#storing.clear()
       this.#marks = []
     }
-    this.#marks.push({ atMs: now, index: lastIndex })
-    const oldestMs = now - timeoutMs - USUAL_BACKLOG_MS_MAX
+    this.#marks.push({ atMs: now, index: lastIndex, commitIndex })
+    const oldestMs = now - Math.max(timeoutMs + USUAL_BACKLOG_MS_MAX, STALL_MS)
     while (this.#marks.length > 1 && this.#marks[1]!.atMs <= oldestMs) this.#marks.shift()
     this.#peers = new Map(this.#raft.status().peers.map((peer) => [peer.id, peer]))
     for (const [id, { silentTicks }] of this.#peers) {
@@ -108,8 +116,34 @@ export class PeerHealth {
   lagEntries(id: NodeId): number {
     if (id === this.#raft.id) return 0
     if (this.#peers.get(id)?.isStateless === true) return this.#raft.lastIndex
-    const dueMs = this.#clock.now() - this.storeTimeoutMs(id)
-    const mark = this.#marks.findLast(({ atMs }) => atMs <= dueMs) ?? this.#marks[0]
+    const mark = this.#markAt(this.#clock.now() - this.storeTimeoutMs(id)) ?? this.#marks[0]
     return Math.max(0, (mark?.index ?? this.#raft.lastIndex) - this.matchIndex(id))
+  }
+
+  needsSnapshot(id: NodeId): boolean {
+    const peer = this.#peers.get(id)
+    return peer?.kind === 'snapshot' || peer?.isStateless === true
+  }
+
+  /**
+   * Whether the member lacks an entry that was committed `ms` before the last observation, or before this leadership.
+   * Entries that are not committed do not count, because a load that slows all members leaves none of them behind.
+   */
+  lagsBy(id: NodeId, ms: number): boolean {
+    const mark = this.#markBefore(ms) ?? this.#marks[0]
+    return this.matchIndex(id) < (mark ?? this.#raft).commitIndex
+  }
+
+  /** Whether the member could not stand in for a failed voter. A new leader has not seen a long lag yet. */
+  isBehind(id: NodeId): boolean {
+    return this.needsSnapshot(id) || (this.#markBefore(STALL_MS) !== undefined && this.lagsBy(id, STALL_MS))
+  }
+
+  #markBefore(ms: number): Mark | undefined {
+    return this.#markAt((this.#marks.at(-1)?.atMs ?? 0) - ms)
+  }
+
+  #markAt(timeMs: number): Mark | undefined {
+    return this.#marks.findLast(({ atMs }) => atMs <= timeMs)
   }
 }

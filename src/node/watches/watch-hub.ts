@@ -12,6 +12,7 @@ import type { AppliedEntry } from '../driver/applier.ts'
 import type { WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
 import type { WatchLimits } from '../node-options.ts'
+import { LEADER_BEHIND_MS } from '../health/stall.ts'
 import type { PinPort } from '../reads/revision-pin.ts'
 import type { Clock } from '../ports.ts'
 import { shuttingDown } from '../errors.ts'
@@ -26,6 +27,7 @@ import { NodeWatcher, type WatchEnd, type WatchSource } from './watcher.ts'
 export interface WatchPort extends PinPort {
   /** Whether the state is usable. */
   readonly canServe: boolean
+  readonly isLeader: boolean
   readonly coordination: Pick<CoordinationState, 'hasGrantedLease'>
 }
 
@@ -93,6 +95,15 @@ export class WatchHub {
   /** The client of each watch. */
   requesters(): Requester[] {
     return Array.from(this.#watchers, ({ requester }) => requester ?? NO_CLIENT)
+  }
+
+  /**
+   * Whether watches may resume here although the state is too far behind for a read. Followers end their watches when
+   * they lag, so if all nodes are slow, the leader has to take them.
+   */
+  get isLastResort(): boolean {
+    const { freshAtMs = -Infinity, isStale } = this.#reads
+    return this.#port.isLeader && !isStale && this.#clock.now() - freshAtMs < LEADER_BEHIND_MS
   }
 
   /** Never calls the sink synchronously. */
@@ -203,6 +214,9 @@ export class WatchHub {
       },
       get canServe() {
         return hub.#port.canServe
+      },
+      get isLastResort() {
+        return hub.isLastResort
       },
       get nowMs() {
         return hub.#nowMs

@@ -41,7 +41,9 @@ export interface WatchSource extends HistorySource {
   readonly canServe: boolean
   /** The time of the last sweep, which is precise enough to find idle watches. */
   readonly nowMs: number
-  readonly reads: Pick<Reads, 'confirm' | 'freshAtMs'>
+  readonly reads: Pick<Reads, 'confirm' | 'freshAtMs' | 'isStale'>
+  /** See `WatchHub`. */
+  readonly isLastResort: boolean
   onEnded(watcher: NodeWatcher, reason: WatchEnd): void
 }
 
@@ -134,13 +136,16 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     this.onFloor(this.#source.store.meta.advance?.floor ?? 0)
     if (this.#stage !== 'starting') return
     const { fromRevision, wantsInitial, needsFreshState = false, timeoutMs } = this.#request
-    const isFresh = this.#source.nowMs - (this.#source.reads.freshAtMs ?? -Infinity) <= FRESH_MS
+    const { reads } = this.#source
+    const isFresh = this.#source.nowMs - (reads.freshAtMs ?? -Infinity) <= FRESH_MS
     if (fromRevision !== undefined && (isFresh || !needsFreshState)) return this.#startAt(fromRevision)
     const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
-    this.#source.reads.confirm({ ...options, requester: this.#request.requester }, (outcome) => {
+    reads.confirm({ ...options, requester: this.#request.requester }, (outcome) => {
       if (this.#stage !== 'starting') return
-      if (outcome instanceof QuorateError) return this.fail(outcome)
-      if (fromRevision !== undefined) this.#startAt(fromRevision)
+      const hasFailed = outcome instanceof QuorateError
+      const mayResume = !hasFailed || (outcome.code === 'TIMEOUT' && this.#source.isLastResort)
+      if (fromRevision !== undefined && mayResume) this.#startAt(fromRevision)
+      else if (hasFailed) this.fail(outcome)
       else if (wantsInitial) void this.#list()
       else this.#begin(outcome.revision)
     })

@@ -66,7 +66,7 @@ export function roleOf({ kind, role, standby, reachable }: MemberStatus): 'Leade
 
 /** Describes a member's replication state, or what it is waiting for. */
 export function stateOf(
-  { kind, role, reachable, stalled, lowSpace, lagEntries, standby, waitsFor }: MemberStatus,
+  { kind, role, reachable, stalled, behind, snapshotBytes, lowSpace, standby, waitsFor }: MemberStatus,
   hasLeader: boolean,
 ): Summary {
   if (reachable === false) return { health: 'bad', text: 'Unreachable' }
@@ -76,8 +76,8 @@ export function stateOf(
   if (role === 'leader') return { health: 'good', text: 'Leads the cluster' }
   if (kind === 'learner' && waitsFor !== null) return { health: standby === true ? 'good' : 'warning', text: waitsFor }
   if (reachable === null) return { health: 'warning', text: 'Status unknown' }
-  if (lagEntries !== null && lagEntries > 1_000)
-    return { health: 'warning', text: `Catching up, ${count(lagEntries)} entries behind` }
+  if (behind === true)
+    return { health: 'warning', text: snapshotBytes === undefined ? 'Behind the leader' : 'Receiving a snapshot' }
   return { health: 'good', text: 'Follows the leader' }
 }
 

@@ -54,6 +54,7 @@ function* clusterProblems({
     yield warning(`${unreachable.length} of ${members.length} members are unreachable`, meaning)
   for (const { name } of unreachable) yield warning(`${name} is unreachable`, meaning)
   for (const { name, stalled } of members) if (stalled === true) yield warning(`${name} is stalled`, meaning)
+  for (const member of members) if (isVoter(member) && member.behind) yield warning(`${member.name} is behind`, meaning)
   for (const { name } of low) yield warning(`${name} is low on disk space`, remedy)
   if (change !== undefined) yield warning('Membership change in progress', meaning)
   if (bootstrapping === true) yield warning('The cluster is starting', 'Writes wait until it has formed.')
@@ -85,7 +86,9 @@ function* nodeProblems({
 function describeTolerance(tolerance: number, members: readonly MemberStatus[]): string {
   if (members.length === 1)
     return 'A single node has no redundancy. With three voters, the cluster tolerates one failure.'
-  const more = members.some((member) => isVoter(member) && (member.reachable === false || member.stalled === true))
+  const more = members.some(
+    (member) => isVoter(member) && (member.reachable === false || member.stalled || member.behind),
+  )
     ? 'more '
     : ''
   if (tolerance > 0) return `The cluster tolerates the failure of ${plural(tolerance, `${more}voter`)}.`

@@ -1,4 +1,4 @@
-// Detects unreachable voters, an unsuitable number of voters, and advertised URLs that clients cannot use.
+// Detects voters that are unreachable or behind, an unsuitable number of voters, and advertised URLs that clients cannot use.
 import type { MemberStatus } from '../../../api/json/status.ts'
 import { nameOf, note, problem, type DoctorCheck, type Finding } from '../check.ts'
 
@@ -19,6 +19,16 @@ export const members: DoctorCheck = ({ cluster, store, answering }) => {
         : `start it; if its machine is lost: quorate member replace ${name}`,
     ),
   )
+  for (const { name, snapshotBytes } of voters.filter(({ behind }) => behind === true))
+    findings.push(
+      problem(
+        `${name} is behind, so it cannot stand in for another voter`,
+        impactOf(tolerance),
+        snapshotBytes === undefined
+          ? 'if it does not catch up, check its disk, and the bandwidth and packet loss of its link to the leader'
+          : 'wait until it has received its snapshot; for the progress: quorate member list',
+      ),
+    )
   if (voters.length === 1)
     findings.push(
       note(

@@ -109,13 +109,19 @@ export const requiresLeader = ({ headers }: HttpRequest): boolean => isTrue(head
 
 const REQUIRE_LEADER = REQUIRE_LEADER_HEADER.toLowerCase()
 
+/** Returns an error if the node keeps applying entries but is far behind, and the client can go elsewhere. */
+export const lagError = ({ isLagging }: NodeInfo, request: HttpRequest): QuorateError | undefined =>
+  isLagging === true && requiresLeader(request) ? tooStale() : undefined
+
+const tooStale = (): QuorateError =>
+  new QuorateError('TOO_STALE', 'This node is behind the leader, so its state is stale. Try another node.')
+
 /** Returns an error if the node cannot know that nothing has changed. */
-export function staleStateError({ lacksLeader, isBehind }: NodeInfo): QuorateError | undefined {
-  if (lacksLeader)
+export function staleStateError(info: NodeInfo, request: HttpRequest): QuorateError | undefined {
+  if (info.lacksLeader)
     return new QuorateError(
       'NO_LEADER',
       'This node has no contact with a leader, so its state may be stale. Try another node.',
     )
-  if (isBehind !== true) return undefined
-  return new QuorateError('TOO_STALE', 'This node is behind the leader, so its state is stale. Try another node.')
+  return info.isBehind === true ? tooStale() : lagError(info, request)
 }

@@ -1,7 +1,7 @@
 // Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
 // only the latest one.
 import type { QuorateError } from '../../../api/errors.ts'
-import { allowIdle, requiresLeader, staleStateError } from '../connections/streams.ts'
+import { allowIdle, lagError, requiresLeader, staleStateError } from '../connections/streams.ts'
 import type { LockQueueEntry, NodeFacade, NodeReadOptions } from '../../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
@@ -22,6 +22,8 @@ export function observeElection(
   reply: HttpReply,
   options: NodeReadOptions,
 ): void {
+  const error = lagError(context.responder.node.nodeInfo(), request)
+  if (error !== undefined) throw error
   new ElectionStream(context, request, reply).start(options)
 }
 
@@ -100,7 +102,7 @@ class ElectionStream {
   #sendProgress(): void {
     if (!this.#reply.headersSent) return
     const info = this.#context.responder.node.nodeInfo()
-    const error = staleStateError(info)
+    const error = staleStateError(info, this.#request)
     if (error === undefined)
       this.#latest ??= () => this.#text.event('progress', JSON.stringify({ revision: info.revision }))
     else if (requiresLeader(this.#request)) return this.#fail(error)

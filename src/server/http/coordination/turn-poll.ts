@@ -95,7 +95,7 @@ function awaitTurn(context: HttpContext, request: HttpRequest, reply: HttpReply,
     })
   const onEnd = (): void => {
     const info = responder.node.nodeInfo()
-    const error = staleStateError(info)
+    const error = staleStateError(info, request)
     if (error !== undefined) fail(error)
     else finish(() => sendWaiting(context, reply, info.revision))
   }

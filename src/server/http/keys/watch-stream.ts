@@ -7,7 +7,7 @@ import { SLICE_BYTES } from '../../budget/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { drained, writePieces } from '../../budget/output.ts'
 import type { NodeWatchEvent, WatchHandle, WatchHead, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
-import { allowIdle, requiresLeader, staleStateError } from '../connections/streams.ts'
+import { allowIdle, lagError, requiresLeader, staleStateError } from '../connections/streams.ts'
 import type { HttpContext } from '../context.ts'
 import { type EncodedEvents, type EventEncoder, LazyEvents } from '../responses/event-encoder.ts'
 import { problemOf } from '../responses/problems.ts'
@@ -46,6 +46,7 @@ export class WatchStream implements WatchSink {
   }
 
   start(watch: NodeWatchRequest): void {
+    if (this.#endIfLagging()) return
     this.#isSyncing = watch.wantsInitial
     this.#wantsHeartbeat = watch.wantsHeartbeat === true
     const { responder, streams } = this.#context
@@ -69,6 +70,8 @@ export class WatchStream implements WatchSink {
 
   onEvents(revision: number, events: readonly NodeWatchEvent[], isPartial = false): boolean {
     if (events.length === 0) return true
+    // Without heartbeats, a busy watch has no progress event at which it could end.
+    if (!this.#wantsHeartbeat && !this.#isWithinRevision && this.#endIfLagging()) return false
     this.#isWithinRevision = isPartial
     this.#through = isPartial ? revision - 1 : revision
     return this.#write(isPartial ? this.#text.part(events) : this.#text.revision(revision, events))
@@ -78,7 +81,7 @@ export class WatchStream implements WatchSink {
     if (this.#isSyncing) return this.#write('')
     this.#through = revision
     const info = this.#context.responder.node.nodeInfo()
-    const error = staleStateError(info)
+    const error = staleStateError(info, this.#request)
     if (error === undefined) {
       const heartbeat = this.#wantsHeartbeat && head !== undefined ? this.#heartbeat(head.atMs, info.store) : ''
       return this.#write(this.#progress(revision, head?.revision ?? revision, heartbeat))
@@ -104,6 +107,12 @@ export class WatchStream implements WatchSink {
     if (!this.#hasBegun) this.#reject(error)
     else if (error.code === 'SHUTTING_DOWN') this.#end(this.#resumeMark())
     else this.#end(this.#text.event('problem', problemOf(error, true).body))
+  }
+
+  #endIfLagging(): boolean {
+    const error = requiresLeader(this.#request) && lagError(this.#context.responder.node.nodeInfo(), this.#request)
+    if (error) this.onFailure(error)
+    return this.#isOver
   }
 
   /** Returns a progress event with the resume position, or an empty string if there is none. */

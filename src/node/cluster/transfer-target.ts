@@ -1,0 +1,57 @@
+// Waits until the target of a requested transfer could take over without a long pause.
+//
+// A transfer blocks all writes until its target has stored the whole log. Under constant writes, even a healthy target
+// lacks what was committed during its last round trip and log write. One that lacks more has a backlog, which it must
+// work off while writes continue.
+import { isObject } from '../../lib/objects.ts'
+import { sleep } from '../../lib/timers.ts'
+import type { NodeId } from '../../raft/index.ts'
+import { SWEEP_MS } from '../driver/node-driver.ts'
+import { LIMITS } from '../limits.ts'
+import type { PeerHealth } from '../members/peer-health.ts'
+import type { Clock, PeerTransport } from '../ports.ts'
+
+/** The reason for a failure must reach a client before its default timeout. */
+const WAIT_MS = 4_000
+/** A longer round trip is a queue, not a distance. */
+const ROUND_TRIP_MS_MAX = 750
+
+export interface TransferTargetParts {
+  readonly clock: Clock
+  readonly transport: Pick<PeerTransport, 'control' | 'roundTripMs'>
+  readonly health: Pick<PeerHealth, 'isAlive' | 'needsSnapshot' | 'lagsBy'>
+  /** Whether this node keeps its own state current. */
+  readonly isProgressing: () => boolean
+}
+
+/** Resolves with undefined once the target is ready or `isWanted` is false, and otherwise with the obstacle. */
+export async function awaitTarget(
+  parts: TransferTargetParts,
+  target: NodeId,
+  isWanted: () => boolean,
+): Promise<string | undefined> {
+  const { clock, transport } = parts
+  const endMs = clock.now() + WAIT_MS
+  let report: unknown
+  for (;;) {
+    const timeoutMs = Math.ceil(Math.max(SWEEP_MS, endMs - clock.now()))
+    // The last request may have too little time, so the previous report stays valid.
+    report = await transport.control(target, 'state-sums', {}, timeoutMs).catch(() => report)
+    const obstacle = isWanted() ? obstacleOf(parts, target, report) : undefined
+    if (obstacle === undefined || clock.now() + SWEEP_MS >= endMs) return obstacle
+    await sleep(clock, SWEEP_MS)
+  }
+}
+
+function obstacleOf(parts: TransferTargetParts, target: NodeId, report: unknown): string | undefined {
+  const { health, transport } = parts
+  if (!health.isAlive(target)) return 'is unreachable'
+  if (health.needsSnapshot(target)) return 'is behind: it needs a snapshot'
+  if (!isObject(report)) return 'responds too slowly'
+  const { syncMs, isProgressing } = report
+  // An entry may wait for one sync before its own starts. Nodes of 0.12.0 and earlier do not report their duration.
+  const writeMs = Math.min(typeof syncMs === 'number' ? 2 * syncMs : Infinity, LIMITS.slowLogWriteMsMax)
+  const usualMs = Math.ceil(Math.min(transport.roundTripMs?.(target) ?? 0, ROUND_TRIP_MS_MAX) + writeMs + 2 * SWEEP_MS)
+  if (health.lagsBy(target, usualMs)) return `is behind: it lacks entries that were committed over ${usualMs} ms ago`
+  return isProgressing === false && parts.isProgressing() ? 'is behind: it has not applied recent entries' : undefined
+}
