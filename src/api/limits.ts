@@ -55,3 +55,9 @@ export const WIRE_LIMITS = {
   /** Size of an election's value, such as an address. All of these values are held in memory. */
   proclaimedBytesMax: 4_096,
 } as const
+
+/**
+ * A member aborts a snapshot rather than leave less than this free on its disk. That is enough for the data that the
+ * state database has buffered, or for the next log files of the stores on that disk.
+ */
+export const SNAPSHOT_SPARE_BYTES = 32 * 1_048_576

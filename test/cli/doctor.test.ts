@@ -28,6 +28,9 @@ const METRICS = {
   quorate_backup_last_success_timestamp_seconds: NOW_MS / 1_000 - 3_600,
 }
 
+const UNUSED = { used: 0, limit: 100, holders: [] }
+const NO_DIAGNOSTICS = { leases: UNUSED, watches: UNUSED, expiringTokens: [] }
+
 const member = (name, facts = {}) => {
   const steady = { kind: 'voter', role: 'follower', reachable: true, version: '0.2.0', supports: 4, waitsFor: null }
   return { name, url: `http://10.0.0.${name.slice(1)}:7700`, ...steady, ...facts }
@@ -55,6 +58,14 @@ function nodesWith({ cluster = {}, metrics = {}, node = {} } = {}) {
 }
 
 const of = (situation) => diagnose(nodesWith(situation), NOW_MS).map(({ level, what }) => `${level}: ${what}`)
+
+it('reports a snapshot that did not fit as a problem', () => {
+  const faults = [{ kind: 'no-space-for-snapshot', reason: 'it does not fit' }]
+  const diagnostics = { ...NO_DIAGNOSTICS, members: [{ name: 'n3', settings: {}, faults }] }
+  expect(of({ node: { n1: { diagnostics } } })).toEqual([
+    'problem: n3 cannot catch up, because its disk has no space for a snapshot',
+  ])
+})
 
 it('finds nothing in a healthy cluster', () => {
   expect(of()).toEqual([])

@@ -1,5 +1,5 @@
 // Installing a snapshot while reads and writes are pending, and keeping the log for the receiver.
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
@@ -25,6 +25,27 @@ async function withOneBehind(): Promise<{ behind: string; leader: string }> {
   await cluster.until(() => cluster.node(behind).nodeInfo().leaderName === leader)
   return { behind, leader }
 }
+
+it('a member without space for a snapshot keeps its state and its vote, and catches up once it has space', async () => {
+  const { behind, leader } = await withOneBehind()
+  const [node, disk] = [cluster.node(behind), cluster.disk(behind)]
+  const { revision } = node.status()
+  disk.freeBytes = 1
+  vi.spyOn(disk.fileSystem, 'freeBytes').mockImplementation(async () => disk.freeBytes)
+  cluster.release()
+  await cluster.until(() => node.faults().length > 0)
+  expect(node.faults()).toMatchObject([{ kind: 'no-space-for-snapshot' }])
+  expect([await disk.store.list(), node.status().revision]).toEqual([[1], revision])
+  expect(await cluster.answer(cluster.read(behind, 'k3', { consistency: 'stale' }))).not.toBeInstanceOf(QuorateError)
+
+  // The remaining follower can be elected only with the vote of this member.
+  cluster.isolate(leader)
+  const other = cluster.followers.find((name) => name !== behind && name !== leader)!
+  await cluster.until(() => cluster.node(other).status().role === 'leader')
+  disk.freeBytes = 1e12
+  await cluster.until(() => node.status().revision > 60)
+  expect([node.faults(), cluster.failures.size]).toEqual([[], 0])
+})
 
 describe('an installed snapshot', () => {
   it('makes the outcome of a forwarded write that it may contain unknown, without resending it', async () => {

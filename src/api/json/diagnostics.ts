@@ -21,7 +21,16 @@ const expiringToken = object({
 /** A lasting failure of background work, which neither stops the member nor makes it unready. */
 export interface MemberFault extends Infer<typeof memberFault> {}
 const memberFault = object({
-  kind: extensible(oneOf('failing-purge', 'unreadable-store', 'damaged-state', 'invalid-issuers', 'unreadable-keys')),
+  kind: extensible(
+    oneOf(
+      'failing-purge',
+      'unreadable-store',
+      'damaged-state',
+      'invalid-issuers',
+      'unreadable-keys',
+      'no-space-for-snapshot',
+    ),
+  ),
   reason: text,
 })
 

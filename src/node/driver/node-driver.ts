@@ -19,6 +19,7 @@ import {
 } from '../../raft/index.ts'
 import { present } from '../../lib/assert.ts'
 import { asError } from '../../lib/errors.ts'
+import type { Prng } from '../../lib/prng.ts'
 import { type AppliedEntry, Applier } from './applier.ts'
 import { DivergenceReport } from './divergence.ts'
 import { ElectionTimeout } from './election-timeout.ts'
@@ -28,6 +29,7 @@ import type {
   AmnesiaFlag,
   Clock,
   ClusterConfiguration,
+  DiskSpace,
   Logger,
   PeerTransport,
   RaftStorage,
@@ -47,6 +49,8 @@ export interface DriverDeps {
   readonly clock: Clock
   readonly log: RaftStorage
   readonly states: StateStorage
+  readonly diskSpace: DiskSpace
+  readonly prng: Prng
   readonly transport: PeerTransport
   readonly amnesia: AmnesiaFlag
   readonly logger: Logger
@@ -234,6 +238,11 @@ export class NodeDriver {
 
   get snapshotBytes(): number {
     return this.#snapshots.receivedBytes
+  }
+
+  /** Set while this node needs a snapshot that did not fit on its disk. */
+  get snapshotFault(): string | undefined {
+    return this.#snapshots.space.fault
   }
 
   get sentSnapshotBytes(): ReadonlyMap<NodeId, number> {

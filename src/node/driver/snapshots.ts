@@ -1,16 +1,15 @@
 // Sends snapshots to followers that need one, and receives and installs snapshots from the leader. Reads and writes
 // continue during a transfer. Only the installation pauses the applier, between two entries.
 import type { LogIndex, NodeId, RaftNode, SnapshotMeta, Term } from '../../raft/index.ts'
+import { SNAPSHOT_SPARE_BYTES } from '../../api/limits.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { Applier } from './applier.ts'
-import type { Clock, Logger, PeerTransport, ReceivedSnapshot, StateSnapshot, StateStorage } from '../ports.ts'
+import type { PeerTransport, ReceivedSnapshot, StateSnapshot } from '../ports.ts'
+import { SnapshotSpace, type SnapshotSpaceDeps } from './snapshot-space.ts'
 
-export interface SnapshotDeps {
-  readonly states: StateStorage
+export interface SnapshotDeps extends SnapshotSpaceDeps {
   readonly transport: PeerTransport
-  readonly clock: Clock
-  readonly logger: Logger
   readonly mayShareState: () => boolean
 }
 
@@ -49,6 +48,7 @@ export class SnapshotCoordinator {
   readonly #deps: SnapshotDeps
   readonly #raft: RaftNode
   readonly #port: SnapshotPort
+  readonly space: SnapshotSpace
   /** The snapshot index for each peer with a transfer in progress. */
   readonly #sending = new Map<NodeId, LogIndex>()
   readonly #catchingUp = new Map<NodeId, CatchUp>()
@@ -68,6 +68,7 @@ export class SnapshotCoordinator {
     this.#deps = deps
     this.#raft = raft
     this.#port = port
+    this.space = new SnapshotSpace(deps, raft)
   }
 
   /**
@@ -159,8 +160,10 @@ export class SnapshotCoordinator {
     }
     this.isReceiving = true
     try {
-      this.#deps.logger.info({ from, term }, 'receiving a snapshot')
-      const snapshot = await this.#verified(chunks)
+      const snapshot = await this.space.attempt(() => {
+        this.#deps.logger.info({ from, term }, 'receiving a snapshot')
+        return this.#verified(chunks)
+      })
       const settled = deferred<void>()
       settled.promise.catch(() => {}) // Nothing awaits it if the snapshot is discarded.
       this.#incoming = { snapshot, settled }
@@ -204,7 +207,7 @@ export class SnapshotCoordinator {
   }
 
   async #verified(chunks: AsyncIterable<Uint8Array>): Promise<ReceivedSnapshot> {
-    const receiver = await this.#deps.states.receive()
+    const receiver = await this.#deps.states.receive(SNAPSHOT_SPARE_BYTES)
     this.receivedBytes = 0
     try {
       for await (const chunk of chunks) {

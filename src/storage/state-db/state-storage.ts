@@ -9,6 +9,7 @@ import { assert } from '../../lib/assert.ts'
 import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { Distrust, ReceivedSnapshot, SnapshotSink, StateStorage, StateStore } from '../../node/ports.ts'
 import type { LogIndex, SnapshotMeta } from '../../raft/types.ts'
+import { FileSystemError } from '../errors.ts'
 import { totalBytes } from '../file-system.ts'
 import { distrusted, isRepeated, SET_ASIDE, repeatedCorruptionError } from './disk/distrust.ts'
 import type { EngineLimiter } from './disk/engine-limiter.ts'
@@ -98,21 +99,28 @@ class StateDirectory implements StateStorage {
     if (isRepeated(found)) throw repeatedCorruptionError(found)
   }
 
-  async receive(): Promise<SnapshotSink> {
+  async receive(spareBytes = 0): Promise<SnapshotSink> {
     for (const receiver of this.#receivers) if (receiver.isOver) this.#receivers.delete(receiver)
     if (this.#receivers.size >= RECEIVERS_MAX) throw new Error(`already receiving ${RECEIVERS_MAX} snapshots`)
-    const { store, recordDigest, rowDigest } = this.#options
+    const { store, fileSystem, directory, recordDigest, rowDigest } = this.#options
     // Deleting a small state gains little, so it stays until the disk is nearly full.
     const keptBytes = this.isWaiting ? await this.#keptBytes() : 0
-    const makeRoom = (): Promise<void> => this.#makeRoom(Math.min(keptBytes, FREE_BYTES_MIN.whileReceiving))
-    if (this.isWaiting) await makeRoom()
+    const keptUntilBytes = Math.min(keptBytes, FREE_BYTES_MIN.whileReceiving)
+    if (this.isWaiting) await this.#makeRoom(keptUntilBytes)
     const number = this.#numbers.next()
     const engine = await store.open(number, 'new')
     const receiver = new StateReceiver({ store, number, limiter: this.#limiter, recordDigest, rowDigest }, engine)
     this.#receivers.add(receiver)
-    if (!this.isWaiting) return receiver
+    let receivedBytes = 0
     return {
-      write: (chunk) => receiver.write(chunk).then(makeRoom),
+      write: async (chunk) => {
+        await receiver.write(chunk)
+        receivedBytes += chunk.length
+        const neededBytes = Math.min(receivedBytes, spareBytes)
+        if (this.isWaiting) await this.#makeRoom(Math.max(keptUntilBytes, neededBytes))
+        if (neededBytes > 0 && (await fileSystem.freeBytes(directory)) < neededBytes)
+          throw new FileSystemError('ENOSPC', 'write', store.describe(number))
+      },
       finish: () => receiver.finish(),
       abort: () => receiver.abort(),
     }

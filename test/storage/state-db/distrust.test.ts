@@ -161,18 +161,46 @@ async function distrust(reason) {
   await reopen()
 }
 
-async function receive() {
+async function receive(value = Buffer.from('right'), spareBytes?) {
   const { current } = await (await memoryFixture()).open()
   onTestFinished(() => current.close())
-  await new Writer(current).entry([['key', Buffer.from('right')]])
+  await new Writer(current).entry([['key', value]])
   await current.drain()
-  return transfer(current, open)
+  return transfer(current, open, undefined, spareBytes)
 }
 
 async function replace() {
   await open.install(await receive())
   await open.finishInstall()
 }
+
+describe('a snapshot on a nearly full disk', () => {
+  const LARGE = Buffer.alloc(MiB)
+
+  it.each([
+    ['leaves the spare space', LARGE, 500_000, 500_000],
+    ['is smaller than the free space', Buffer.from('small'), 500_000, 10_000],
+    ['is a restore, which needs no spare space', LARGE, undefined, 0],
+  ])('is received if it %s', async (_, value, spareBytes, freeBytes) => {
+    await reopen()
+    setFree(freeBytes)
+    await expect(receive(value, spareBytes)).resolves.toBeDefined()
+  })
+
+  it('is aborted below the spare space, and a trusted state stays', async () => {
+    await reopen()
+    setFree(499_999)
+    await expect(receive(LARGE, 500_000)).rejects.toMatchObject({ code: 'ENOSPC' })
+    expect(await fs.readdir(pathOf('state'))).toEqual(['1'])
+  })
+
+  it('first takes the space of a distrusted state, however small that is', async () => {
+    await distrust('first')
+    setFree(0).mockImplementation(async () => (keptReason() ? MiB - 1 : MiB))
+    await receive(LARGE, MiB)
+    expect(keptReason()).toBe(false)
+  })
+})
 
 describe('the last copy', () => {
   it.each([

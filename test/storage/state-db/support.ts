@@ -329,7 +329,12 @@ export const FIXTURES: readonly (readonly [string, () => Promise<StateFixture>])
 ]
 
 /** Transfers a state to another storage through a snapshot. */
-export async function transfer(from: StateStore, to: StateStorage, change: (chunks: Buffer[]) => Buffer[] = (x) => x) {
+export async function transfer(
+  from: StateStore,
+  to: StateStorage,
+  change: (chunks: Buffer[]) => Buffer[] = (x) => x,
+  spareBytes?: number,
+) {
   const snapshot = await from.openSnapshot()
   const chunks: Buffer[] = []
   try {
@@ -337,7 +342,7 @@ export async function transfer(from: StateStore, to: StateStorage, change: (chun
   } finally {
     await snapshot.close()
   }
-  const receiver = await to.receive()
+  const receiver = await to.receive(spareBytes)
   try {
     for (const chunk of change(chunks)) await receiver.write(chunk)
   } catch (error) {

@@ -1,4 +1,4 @@
-// Reports background work that keeps failing on a member that otherwise serves normally.
+// Reports background work that keeps failing on a member that keeps running.
 import type { MemberFault } from '../../../api/json/diagnostics.ts'
 import { memberDiagnosticsOf, problem, type DoctorCheck, type Finding } from '../check.ts'
 
@@ -24,6 +24,12 @@ function findingOf(name: string, { kind, reason }: MemberFault): Finding {
         `the state of ${name} is damaged, so it cannot be backed up or copied to new members, and may not survive a restart`,
         reason,
         `do not restart ${name}: it rewrites its files automatically, which needs free disk space for a second state. If that keeps failing, save the keys with quorate export --output FILE. Then import them into a new cluster, or, if this one has other healthy voters, run quorate member distrust ${name}`,
+      )
+    case 'no-space-for-snapshot':
+      return problem(
+        `${name} cannot catch up, because its disk has no space for a snapshot`,
+        reason,
+        `free up space on the disk of ${name}, or use a larger disk; the member retries automatically. Do not delete its state or its log`,
       )
     case 'invalid-issuers':
       return problem(
