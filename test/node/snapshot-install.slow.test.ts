@@ -1,6 +1,9 @@
 // Installing a snapshot while reads and writes are pending, and keeping the log for the receiver.
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
+import { LIMITS } from '../../src/node/limits.ts'
+import { MemoryLogDisk, openMemoryRaftLog } from '../../src/testing/memory-raft-log.ts'
+import { silent } from '../storage/support.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster: MemoryCluster
@@ -12,8 +15,8 @@ afterEach(async () => {
 const SHORT_LOG = { retainBytes: 4_000, retainEntries: 20 }
 
 /** A cluster with a node that needs a snapshot and has just restarted. Its own messages are held back. */
-async function withOneBehind(): Promise<{ behind: string; leader: string }> {
-  cluster = await MemoryCluster.started(3, { logRetention: SHORT_LOG })
+async function withOneBehind(logger?): Promise<{ behind: string; leader: string }> {
+  cluster = await MemoryCluster.started(3, { logRetention: SHORT_LOG, logger })
   const behind = cluster.followers[0]!
   const leader = cluster.leader!
   cluster.isolate(behind)
@@ -45,6 +48,27 @@ it('a member without space for a snapshot keeps its state and its vote, and catc
   disk.freeBytes = 1e12
   await cluster.until(() => node.status().revision > 60)
   expect([node.faults(), cluster.failures.size]).toEqual([[], 0])
+})
+
+it.each([
+  [0, 0],
+  [1, 1],
+])('a log that is %i bytes above its limit during a transfer causes %i warnings', async (excessBytes, count) => {
+  const warnings: string[] = []
+  const { behind, leader } = await withOneBehind({ ...silent, warn: (_, message) => warnings.push(message) })
+  let isSending = false
+  cluster.isHeld = ({ kind }) => kind === 'snapshot' && (isSending = true)
+  await cluster.until(() => isSending)
+  const size = vi.spyOn(Object.getPrototypeOf(openMemoryRaftLog({ disk: new MemoryLogDisk() })), 'sizeBytes', 'get')
+  size.mockReturnValue(SHORT_LOG.retainBytes + LIMITS.logHeldBytesMax + excessBytes)
+  onTestFinished(() => size.mockRestore())
+  for (let round = 0; round < 3; round++) {
+    for (let at = 0; at < 40; at++) await cluster.mustPut(leader, 'k3', 'later')
+    await cluster.advance(500)
+  }
+  expect(warnings.filter((message) => message.includes('--log-retain-size'))).toHaveLength(count)
+  cluster.release()
+  expect(await cluster.mustGet(behind, 'k3')).toBe('later')
 })
 
 describe('an installed snapshot', () => {

@@ -30,7 +30,16 @@ function open({ term = 1, isNeeded = false, seed = 1 } = {}) {
     return isNeeded
   }
   const snapshots = new SnapshotCoordinator(
-    { states, transport: { sendSnapshot }, clock, logger, diskSpace, prng: new Prng(seed), mayShareState: () => true },
+    {
+      states,
+      transport: { sendSnapshot },
+      clock,
+      logger,
+      diskSpace,
+      prng: new Prng(seed),
+      nameOf: () => 'n2',
+      mayShareState: () => true,
+    },
     { term, lastIndex: 20, status: () => ({ peers: [peer] }) },
     { offer, reportSent: (_, outcome) => log.push(outcome) },
   )
@@ -50,6 +59,21 @@ it.each(['catches up', 'stalls', 'is removed'])('the log is kept for a slow rece
   else Object.assign(peer, end === 'catches up' ? { matchIndex: 20 } : { id: 'other' })
   expect(snapshots.neededFrom()).toBe(Infinity)
 })
+
+it.each(['during', 'after'])(
+  'the loss of entries that a peer needs %s its transfer causes one warning',
+  async (when) => {
+    const { snapshots, logger } = open()
+    const sending = snapshots.send('peer')
+    if (when === 'after') await sending
+    snapshots.onCompacted(10)
+    expect([logger.warn.mock.calls, snapshots.neededFrom()]).toEqual([[], 10])
+    for (const index of [11, 12]) snapshots.onCompacted(index)
+    expect(logger.warn.mock.calls).toEqual([[{ peer: 'peer' }, expect.stringMatching(/^n2 will .*--log-retain-size/)]])
+    expect(snapshots.neededFrom()).toBe(Infinity)
+    await sending
+  },
+)
 
 it('a peer gets one transfer at a time, and a failed one releases the snapshot and the log', async () => {
   const { snapshots, log, sendSnapshot } = open()

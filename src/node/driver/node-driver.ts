@@ -434,10 +434,13 @@ export class NodeDriver {
     const { log, states, logRetention } = this.#deps
     try {
       const isHeldTooLong = log.sizeBytes > logRetention.retainBytes + LIMITS.logHeldBytesMax
-      const neededFrom = isHeldTooLong ? Infinity : Math.min(this.#snapshots.neededFrom(), this.backedUpIndex)
-      const target = this.#compaction.target(Math.min(states.current.persisted.index, neededFrom))
-      if (target !== undefined)
-        log.compactTo({ index: target.index, term: target.term, confState: this.raft.confStateAt(target.index) })
+      const neededFrom = Math.min(this.#snapshots.neededFrom(), this.backedUpIndex)
+      const target = this.#compaction.target(
+        Math.min(states.current.persisted.index, isHeldTooLong ? Infinity : neededFrom),
+      )
+      if (target === undefined) return
+      log.compactTo({ index: target.index, term: target.term, confState: this.raft.confStateAt(target.index) })
+      this.#snapshots.onCompacted(target.index)
     } catch (error) {
       this.fail(error)
     }

@@ -10,6 +10,7 @@ import { SnapshotSpace, type SnapshotSpaceDeps } from './snapshot-space.ts'
 
 export interface SnapshotDeps extends SnapshotSpaceDeps {
   readonly transport: PeerTransport
+  readonly nameOf: (member: NodeId) => string
   readonly mayShareState: () => boolean
 }
 
@@ -49,7 +50,7 @@ export class SnapshotCoordinator {
   readonly #raft: RaftNode
   readonly #port: SnapshotPort
   readonly space: SnapshotSpace
-  /** The snapshot index for each peer with a transfer in progress. */
+  /** The snapshot index for each peer with a transfer in progress, or Infinity once the log no longer continues it. */
   readonly #sending = new Map<NodeId, LogIndex>()
   readonly #catchingUp = new Map<NodeId, CatchUp>()
   isReceiving = false
@@ -83,6 +84,20 @@ export class SnapshotCoordinator {
       else index = Math.min(index, catchUp.index)
     }
     return index
+  }
+
+  /** Call after compacting the log up to `index`. Warns of peers that needed it, and keeps no more log for them. */
+  onCompacted(index: LogIndex): void {
+    for (const peer of new Set([...this.#sending.keys(), ...this.#catchingUp.keys()])) {
+      if (index <= (this.#sending.get(peer) ?? this.#catchingUp.get(peer)!.index)) continue
+      if (this.#sending.has(peer)) this.#sending.set(peer, Infinity)
+      this.#catchingUp.delete(peer)
+      this.#deps.logger.warn(
+        { peer },
+        `${this.#deps.nameOf(peer)} will need another snapshot, because the writes during its transfer exceed what the log retains: ` +
+          'raise --log-retain-size on all voters, or write less until it has caught up',
+      )
+    }
   }
 
   #isCaughtUp(peer: NodeId, catchUp: CatchUp): boolean {
