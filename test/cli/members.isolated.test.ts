@@ -331,6 +331,19 @@ describe('--wait', () => {
     expect(stderr).toBe('waiting for n4, which has joined: it lacks 7 entries\n')
   })
 
+  test('shows the progress of a snapshot, and the lag before and after it', async () => {
+    const lagging = [learner('n4', 'it is behind')]
+    const { stderr } = await waitSlowly(5_000, lagging, copying(2 ** 20, 5), copying(2 ** 30, 6), lagging, [
+      member('n4'),
+    ])
+    expect(stderr.match(/(?<=which has joined: ).*/g)).toEqual([
+      'it is behind',
+      'receiving a snapshot: 1.0 MiB so far',
+      'receiving a snapshot: 1.0 GiB so far',
+      'it is behind',
+    ])
+  })
+
   test('continues for as long as the new member receives data or reduces its lag', async () => {
     const steps = [[], [], [], copying(1, 5), copying(2, 6), copying(3, 7), copying(3, 6), copying(3, 5)]
     expect(await waitSlowly(40_000, ...steps, [member('n4')])).toMatchObject({ exitCode: 0 })
@@ -338,7 +351,7 @@ describe('--wait', () => {
 
   test.each([
     ['does not join', Array.from({ length: 16 }, () => []), /gave up waiting for n4 to join after 600 s/],
-    ['copies the same data again', [copying(9, 5), copying(1, 6), copying(9, 7)], /gave up .* 60 s .* it is behind/],
+    ['copies the same data again', [copying(9, 5), copying(1, 6), copying(9, 7)], /gave up .* 60 s .* a snapshot: 9 B/],
   ])('gives up if the new member %s', async (_, steps, message) => {
     const result = await waitSlowly(40_000, ...steps, [member('n4')])
     expect(result).toMatchObject({ exitCode: 6, stderr: expect.stringMatching(message) })

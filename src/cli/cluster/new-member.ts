@@ -6,7 +6,7 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { commandText, joinCommand, UNKNOWN_HOST, type JoinCommand, type NewMember } from './join-command.ts'
 import { memberSecurity } from './member-security.ts'
-import { toleranceText } from './members.ts'
+import { toleranceText, transferNote } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
@@ -146,7 +146,8 @@ async function waitFor(context: CommandContext, expected: ExpectedMember, { json
     const leader = cluster.members.find(({ role }) => role === 'leader')
     progress.record(`${id} ${kind}`)
     progress.recordCopy(`from ${leader?.id} to ${id}`, snapshotBytes, lagEntries ?? undefined)
-    return { text: `waiting for ${name}, which has joined`, problems: waitsFor === null ? [] : [waitsFor] }
+    const state = transferNote(member) ?? waitsFor
+    return { text: `waiting for ${name}, which has joined`, problems: state === null ? [] : [state] }
   })
   if (json === true) await writeJson(io, { member, tolerance: cluster.tolerance })
   else await write(io.stdout, `${outcome(cluster, member)}\n`)
