@@ -300,3 +300,28 @@ tests:
               summary: A purge keeps failing on n1, so its files may still contain the purged values.
               action: Run "quorate doctor", which names the cause.
       - { eval_time: 27m, alertname: QuoratePurgeFails }
+
+  - name: one disk lacks space for the largest state of one store, and another only while it receives a snapshot
+    interval: 1m
+    input_series:
+      - { series: 'quorate_state_bytes{job="a",store="big",instance="n1"}', values: '6e9x80' }
+      - { series: 'quorate_state_bytes{job="a",store="big",instance="n2"}', values: '6e9x80' }
+      - { series: 'quorate_state_bytes{job="a",store="big",instance="n3"}', values: '1e6x80' }
+      - { series: 'quorate_disk_free_bytes{job="a",store="big",instance="n1"}', values: '6.04e9x80' }
+      - { series: 'quorate_disk_free_bytes{job="a",store="big",instance="n2"}', values: '7e9x30 2e9x39 7e9x9' }
+      - { series: 'quorate_disk_free_bytes{job="a",store="big",instance="n3"}', values: '6.03e9x70 9e9x9' }
+      - { series: 'quorate_state_bytes{job="a",store="main",instance="n1"}', values: '1e6x80' }
+      - { series: 'quorate_state_bytes{job="a",store="main",instance="n3"}', values: '1e6x80' }
+      - { series: 'quorate_disk_free_bytes{job="a",store="main",instance="n3"}', values: '6.03e9x80' }
+      - { series: 'quorate_state_bytes{job="single",instance="n1"}', values: '6e9x80' }
+      - { series: 'quorate_disk_free_bytes{job="single",instance="n1"}', values: '1e9x80' }
+    alert_rule_test:
+      - { eval_time: 59m, alertname: QuorateNoSpaceForSnapshot }
+      - eval_time: 65m
+        alertname: QuorateNoSpaceForSnapshot
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a, store: big, instance: n3 }
+            exp_annotations:
+              summary: The disk of n3 has no space for a second state, so the node cannot catch up if it needs a snapshot.
+              action: Free some space, or use a larger disk.
+      - { eval_time: 75m, alertname: QuorateNoSpaceForSnapshot }

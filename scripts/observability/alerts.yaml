@@ -79,6 +79,17 @@ groups:
           summary: The disk of {{ $labels.instance }} is projected to fall below its space reserve within six hours.
           action: Free some space, or use a larger disk.
 
+      - alert: QuorateNoSpaceForSnapshot
+        # A node aborts a snapshot when 32 MiB are left. A single node receives none. The delay outlasts a transfer or a purge.
+        expr: >-
+          quorate_disk_free_bytes - 32 * 2^20 < on (job, store) group_left () max by (job, store) (quorate_state_bytes)
+          and on (job, store) count by (job, store) (quorate_state_bytes) > 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} has no space for a second state, so the node cannot catch up if it needs a snapshot.
+          action: Free some space, or use a larger disk.
+
       - alert: QuorateBackupStale
         # A restarted node exports 0 until it reaches the backups again, so the last known times are used.
         expr: >-

@@ -15,7 +15,7 @@ work=$(mktemp -d)
 cleanup() {
   jobs -p | xargs -r kill -KILL 2>/dev/null || true
   wait 2>/dev/null || true
-  for disk in small full; do mountpoint -q "$work/$disk" && umount "$work/$disk"; done
+  for disk in small full split/n2; do mountpoint -q "$work/$disk" && umount "$work/$disk"; done
   rm -rf "$work"
 }
 trap cleanup EXIT
@@ -140,7 +140,9 @@ serve full/n1 18780 n1=127.0.0.1:18781 --space-reserve 400MiB
 for name in a b; do openssl rand -hex 32 >$name.secret; done
 split=n1=127.0.0.1:18701,n2=127.0.0.1:18711,n3=127.0.0.1:18721
 serve split/n1 18700 $split --peer-secret-file a.secret --other-peer-secret-file b.secret
-serve split/n2 18710 $split --peer-secret-file a.secret
+# This one also has no space for a snapshot.
+mkdir -p split/n2 && mount -t tmpfs -o size=32m,mode=700 tmpfs split/n2
+serve split/n2 18710 $split --peer-secret-file a.secret --space-reserve 1MiB --log-segment-size 4MiB
 # A new cluster forms only if all members reach each other.
 serve split/n3 18720 $split --peer-secret-file a.secret
 ready http://127.0.0.1:18720

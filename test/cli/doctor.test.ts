@@ -59,6 +59,59 @@ function nodesWith({ cluster = {}, metrics = {}, node = {} } = {}) {
 
 const of = (situation) => diagnose(nodesWith(situation), NOW_MS).map(({ level, what }) => `${level}: ${what}`)
 
+describe('space for a snapshot', () => {
+  const NOTE = 'note: the disk of n3 has no space for a snapshot'
+  const large = (name, sizeMiB) => ({ status: { name, leader: { name: 'n1', url: '' }, dbBytes: sizeMiB * MiB } })
+  const withFree = (freeBytes, rest = {}) => ({
+    metrics: { n3: { quorate_disk_free_bytes: freeBytes } },
+    node: { n1: large('n1', 1_000), n3: large('n3', 1) },
+    ...rest,
+  })
+  const receiving = { members: [member('n1'), member('n2'), member('n3', { snapshotBytes: 600 * MiB })] }
+
+  it.each([
+    ['is enough', withFree(1_032 * MiB), []],
+    ['is missing for the largest state of any member', withFree(1_032 * MiB - 1), [NOTE]],
+    ['includes the part that has arrived', withFree(432 * MiB, { cluster: receiving }), []],
+    ['is missing for the rest', withFree(431 * MiB, { cluster: receiving }), [NOTE]],
+    ['is unknown without the metric', withFree(undefined), []],
+    [
+      'is not needed by a single node',
+      withFree(500 * MiB, { cluster: { members: [member('n3')] } }),
+      ['note: there is only one voter'],
+    ],
+  ])('%s', (_, situation, expected) => {
+    expect(of(situation)).toEqual(expected)
+  })
+
+  it.each([
+    [['n1', 'n2', 'n3'], 3_000 * MiB, [expect.stringContaining('the state of the store big takes 3000 MiB')]],
+    [['n1', 'n2', 'n3'], 1_500 * MiB, []],
+    [['n1', 'n2', 'n3'], null, []],
+    [['n1', 'n2'], 3_000 * MiB, []],
+    [['n3'], 3_000 * MiB, []],
+  ])('considers a store on %j with %s bytes', (machines, dbBytes, expected) => {
+    const store = {
+      name: 'big',
+      health: 'healthy',
+      problems: [],
+      clusterVersion: null,
+      leader: null,
+      machines,
+      dbBytes,
+    }
+    const findings = diagnose(nodesWith(withFree(2_000 * MiB)), NOW_MS, { stores: [store], isEnforced: false })
+    expect(findings.map(({ why }) => why)).toEqual(expected)
+  })
+
+  it('does not hide a warning about slowness', () => {
+    const warnings = [{ text: 'slow', topic: 'slowness', startup: false, count: 1, ageMs: 0 }]
+    const diagnostics = { ...NO_DIAGNOSTICS, members: [{ name: 'n1', settings: {}, faults: [], warnings }] }
+    const node = { n1: { ...large('n1', 1_000), diagnostics } }
+    expect(of(withFree(500 * MiB, { node }))).toEqual([NOTE, expect.stringContaining('n1 logged a warning')])
+  })
+})
+
 it('reports a snapshot that did not fit as a problem', () => {
   const faults = [{ kind: 'no-space-for-snapshot', reason: 'it does not fit' }]
   const diagnostics = { ...NO_DIAGNOSTICS, members: [{ name: 'n3', settings: {}, faults }] }

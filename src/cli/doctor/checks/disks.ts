@@ -1,9 +1,27 @@
-// Detects disks that are full, slow, or implausibly fast.
+// Detects disks that are full, too small for a snapshot, slow, or implausibly fast.
+import { SNAPSHOT_SPARE_BYTES } from '../../../api/limits.ts'
 import { machineOfMember } from '../../../api/stores.ts'
-import { nameOf, note, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
+import {
+  nameOf,
+  note,
+  problem,
+  type DiagnosisInput,
+  type DoctorCheck,
+  type Finding,
+  type NodeReport,
+} from '../check.ts'
 import { withLoadCaveat } from './load.ts'
 
-export const disks: DoctorCheck = ({ answering, store }) => [...answering.flatMap(space), ...speed(answering, store)]
+export const disks: DoctorCheck = (view) => [
+  ...fullOrSlowDisks(view),
+  ...view.answering.flatMap((node) => snapshotSpace(node, view)),
+]
+
+/** The findings that can explain a warning in a member's log. */
+export const fullOrSlowDisks: DoctorCheck = ({ answering, store }) => [
+  ...answering.flatMap(space),
+  ...speed(answering, store),
+]
 
 /** Several times the default reserve. */
 const AMPLE_BYTES = 2 ** 30
@@ -27,6 +45,31 @@ function space(node: NodeReport): Finding[] {
         ),
       ]
     : [problem(`the disk of ${name} is nearly full`, left, remedy)]
+}
+
+/** The stores on a machine can receive their snapshots one at a time, so only the largest one matters. */
+function snapshotSpace(node: NodeReport, { answering, cluster, catalog }: DiagnosisInput): Finding[] {
+  const [name, free] = [nameOf(node), node.samples?.one('quorate_disk_free_bytes')]
+  const members = cluster?.members ?? []
+  const stores = catalog !== undefined && 'stores' in catalog ? catalog.stores : []
+  const [largest] = [
+    // A member that is behind has a smaller state than the one that it will receive.
+    ...(members.length > 1 ? answering.map(({ status }) => ({ what: 'the state', bytes: status?.dbBytes ?? 0 })) : []),
+    ...stores
+      .filter(({ machines }) => machines.length > 1 && machines.includes(name))
+      .map((store) => ({ what: `the state of the store ${store.name}`, bytes: store.dbBytes ?? 0 })),
+  ].sort((a, b) => b.bytes - a.bytes)
+  if (free === undefined || largest === undefined) return []
+  const arrived = members.find((member) => member.name === name)?.snapshotBytes ?? 0
+  if (free + arrived >= largest.bytes + Math.min(largest.bytes, SNAPSHOT_SPARE_BYTES)) return []
+  return [
+    note(
+      `the disk of ${name} has no space for a snapshot`,
+      `${Math.floor(free / 1_048_576)} MiB are free, and ${largest.what} takes ${Math.ceil(largest.bytes / 1_048_576)} MiB; ` +
+        `if ${name} falls too far behind, it needs space for a second state to catch up`,
+      `free up space on the disk of ${name}, or use a larger disk`,
+    ),
+  ]
 }
 
 const SLOW_SYNC_SECONDS = 0.02

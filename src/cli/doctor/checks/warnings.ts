@@ -4,18 +4,18 @@ import { shortDuration } from '../../shared/table.ts'
 import { everyMemberOf, note, type DoctorCheck } from '../check.ts'
 import { backups } from './backups.ts'
 import { certificates } from './certificates.ts'
-import { disks } from './disks.ts'
+import { fullOrSlowDisks } from './disks.ts'
 import { divergence } from './divergence.ts'
 import { faults } from './faults.ts'
 import { slowness } from './slowness.ts'
 
 const CHECKS_BY_TOPIC: Readonly<Record<string, DoctorCheck>> = {
   certificate: certificates,
-  'disk-space': disks,
+  'disk-space': fullOrSlowDisks,
   divergence,
   fault: faults,
   'backup-conflict': backups,
-  slowness: (view) => [...slowness(view), ...disks(view)],
+  slowness: (view) => [...slowness(view), ...fullOrSlowDisks(view)],
 }
 
 export const warnings: DoctorCheck = (view) => {
