@@ -85,6 +85,11 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
     ['content type', size(WIRE.contentTypeBytesMax), '`BAD_REQUEST`'],
     ['counter', 'a 64-bit integer', '`NOT_A_NUMBER`'],
     [
+      'size of a store',
+      '[the duration of a snapshot, and the space for a second state](../operations/deployment.md#large-stores)',
+      'a lagging member cannot catch up',
+    ],
+    [
       'number of keys',
       'disk space',
       'puts slow down once the keys exceed the [cache](../operations/deployment.md#memory)',
