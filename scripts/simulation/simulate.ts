@@ -19,6 +19,7 @@ reports how many seeds passed, which ones failed, and how to reproduce a failure
   --changes               focus on membership changes during faults
   --etcd                  run short simulations with etcd API clients
   --slow                  keep disks, links and apply slow, and check that the cluster still works
+  --unequal               five distant members, some of which respond but fall behind
   --idle                  no clients and one long lease, so that the nodes save the cluster time
   --bursts                start hundreds of calls at a time, which fills batches, queues and caches
   --nodes 5               number of nodes (default: chosen by the seed)
@@ -36,6 +37,7 @@ const values = parseCommandLine(HELP, {
     changes: { type: 'boolean', default: false },
     etcd: { type: 'boolean', default: false },
     slow: { type: 'boolean', default: false },
+    unequal: { type: 'boolean', default: false },
     idle: { type: 'boolean', default: false },
     bursts: { type: 'boolean', default: false },
     workers: { type: 'string' },
@@ -69,6 +71,7 @@ const choice = {
   isAboutChanges: values.changes,
   isAboutEtcd: values.etcd,
   isSlow: values.slow,
+  isUnequal: values.unequal,
   isIdle: values.idle,
   hasBursts: values.bursts,
 }
@@ -80,6 +83,7 @@ function repeat({ seed, isNondeterministic }: SeedResult): string {
     values.changes ? '--changes' : '',
     values.etcd ? '--etcd' : '',
     values.slow ? '--slow' : '',
+    values.unequal ? '--unequal' : '',
     values.idle ? '--idle' : '',
     values.bursts ? '--bursts' : '',
     isNondeterministic ? '--check-determinism' : '--trace',
@@ -190,7 +194,7 @@ function summarise(totals: Totals, from: number, seconds: number): void {
     const count = totals.situations[name as Situation] ?? 0
     stdout.write(`${String(count).padStart(10)}  ${name.padEnd(24)}${what}\n`)
   }
-  if (!values.slow) return
+  if (!values.slow && !values.unequal) return
   stdout.write('\nThe longest times, in simulated milliseconds:\n')
   for (const [name, what] of Object.entries(MEASURES)) {
     const worst = totals.worst[name as Measure]

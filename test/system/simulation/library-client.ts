@@ -89,7 +89,7 @@ export function simulatedClient(
   prng: Prng,
   transport: SimulatedHttp,
   hasSessions?: boolean,
-  overrides: Pick<ClientOptions, 'readFrom' | 'inflightMax' | 'waitingMax'> = {},
+  overrides: Partial<Pick<ClientOptions, 'endpoints' | 'readFrom' | 'inflightMax' | 'waitingMax'>> = {},
 ): Client {
   const { world, names } = cluster
   const clock = {

@@ -20,6 +20,7 @@ import { finishUpgrade } from './upgrade.ts'
 import type { SituationCounts } from './situations.ts'
 import { SlowRun } from './slow/scenario.ts'
 import { slowScenario } from './slow/slowness.ts'
+import { UnequalRun, unequalScenario } from './slow/unequal-scenario.ts'
 import type { WorstTimes } from './slow/worst-times.ts'
 import { drawSwarm, NEVER, type Swarm, type SwarmChoice } from './swarm.ts'
 import { TTL_MS_MAX, WAIT_MS_MAX } from './command-mix.ts'
@@ -88,6 +89,7 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
       await form(cluster, workload, nemesis)
       await runEtcdClients(cluster, workload, nemesis, prng.fork('etcd clients'))
     } else if (options.isSlow === true) await new SlowRun(cluster, workload, nemesis, prng.fork('slow run')).run()
+    else if (options.isUnequal === true) await new UnequalRun(cluster, workload, prng.fork('unequal run')).run()
     else if (options.isIdle === true) await runIdle(cluster, { workload, nemesis }, prng.fork('idle run'))
     else if (options.hasBursts === true) await new BurstRun(cluster, workload, nemesis, prng.fork('burst run')).run()
     else await runNativeClients(cluster, { workload, nemesis, operators }, prng)
@@ -118,6 +120,7 @@ function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
   const drawn = drawSwarm(prng.fork('swarm'), choice)
   if (choice.isAboutEtcd === true) return etcdScenario(drawn, prng.fork('etcd'), choice.nodes)
   if (choice.isSlow === true) return slowScenario(drawn, prng.fork('slow'), choice.nodes)
+  if (choice.isUnequal === true) return unequalScenario(drawn, prng.fork('unequal'))
   if (choice.isIdle === true) return idleScenario(drawn, choice.nodes)
   if (choice.hasBursts === true) return burstScenario(drawn, prng.fork('bursts'), choice.nodes)
   return choice.isAboutChanges === true ? membershipScenario(drawn, prng.fork('changes')) : drawn

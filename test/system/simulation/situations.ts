@@ -147,6 +147,10 @@ export const SITUATIONS = {
   'joint-configuration': 'two majorities decided together',
   'voters-added': 'a change led to more voters',
   'voters-dropped': 'a change led to fewer voters',
+  'thin-link': 'the links to a member carried less than the cluster wrote',
+  'slow-apply': 'a member applied less than the cluster wrote',
+  'partial-partition': 'a member lost its links to the leader and to some others for a long time',
+  overload: 'all members applied less than the cluster wrote',
 } as const
 
 export type Situation = keyof typeof SITUATIONS

@@ -149,6 +149,8 @@ export interface SwarmChoice {
   readonly isAboutEtcd?: boolean | undefined
   /** Disks, links and apply stay slow for the whole run. */
   readonly isSlow?: boolean | undefined
+  /** Members are far apart, and some of them fall behind. */
+  readonly isUnequal?: boolean | undefined
   /** A long lease and no clients, so that the nodes save the cluster time. */
   readonly isIdle?: boolean | undefined
   /** Clients start hundreds of calls without waiting for responses. */

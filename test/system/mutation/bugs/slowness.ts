@@ -63,4 +63,32 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
     patches: [src('node/driver/election-timeout.ts', 'PAUSE_WEIGHT = 3', 'PAUSE_WEIGHT = 0')],
     suites: ['test/node/election-timeout.slow.test.ts'],
   },
+  {
+    id: 'N11',
+    what: 'a voter that is behind counts toward the failure tolerance',
+    patches: [src('node/cluster/cluster-view.ts', ' && !member.behind', '')],
+    suites: [SLOW_SEEDS],
+    narrowedTo: 'members that fall behind',
+  },
+  {
+    id: 'N12',
+    what: 'a transfer blocks writes while its target works off a backlog',
+    patches: [src('node/cluster/control-plane.ts', 'await awaitTarget(parts, target, isWanted)', 'undefined')],
+    suites: [SLOW_SEEDS],
+    narrowedTo: 'members that fall behind',
+  },
+  {
+    id: 'W10',
+    what: 'a follower that is behind keeps its streams, so their mirrors stay current',
+    patches: [src('node/health/health-monitor.ts', 'isLagging(facts)', 'false')],
+    suites: [SLOW_SEEDS],
+    narrowedTo: 'members that fall behind',
+  },
+  {
+    id: 'W11',
+    what: 'no node accepts a watch while all of them are behind',
+    patches: [src('node/watches/watch-hub.ts', 'this.#port.isLeader && !isStale', 'false')],
+    suites: [SLOW_SEEDS],
+    narrowedTo: 'members that fall behind',
+  },
 ]

@@ -6,6 +6,8 @@ import type { World } from '../world.ts'
 /** Larger than a real packet, to keep the number of events low. It takes 13 ms at 10 Mbit/s. */
 export const PACKET_BYTES = 16 * 1024
 
+const THIN_PACKET_BYTES = 1_500
+
 export interface Transmission {
   readonly bytes: number
   /** False once the connection is closed, which discards the unsent bytes. */
@@ -23,8 +25,8 @@ interface Flow {
 }
 
 export class Bottleneck {
+  megabits: number
   readonly #world: World
-  readonly #bytesPerMs: number
   readonly #queueMs: number
   /** The flows that have a backlog, in the order of their turns. */
   readonly #waiting: Flow[] = []
@@ -33,7 +35,7 @@ export class Bottleneck {
 
   constructor(world: World, megabits: number, queueMs: number) {
     this.#world = world
-    this.#bytesPerMs = (megabits * 1_000) / 8
+    this.megabits = megabits
     this.#queueMs = queueMs
   }
 
@@ -58,7 +60,8 @@ export class Bottleneck {
   /** Queues one packet's worth of the flow. */
   #takeTurn(flow: Flow): void {
     const { nowMs } = this.#world
-    for (let room = PACKET_BYTES; room > 0 && flow.backlog.length > 0;) {
+    const bytesPerMs = (this.megabits * 1_000) / 8
+    for (let room = this.megabits < 10 ? THIN_PACKET_BYTES : PACKET_BYTES; room > 0 && flow.backlog.length > 0;) {
       const transmission = flow.backlog[0]!
       const isWanted = transmission.isWanted()
       const bytes = isWanted ? Math.min(room, transmission.bytes - flow.sentBytes) : 0
@@ -70,7 +73,7 @@ export class Bottleneck {
         flow.sentBytes = 0
       }
       if (!isWanted) continue
-      this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs) + bytes / this.#bytesPerMs
+      this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs) + bytes / bytesPerMs
       this.#world.after(this.#busyUntilMs - nowMs, () => (isComplete ? transmission.onSent() : transmission.onPart()))
     }
     if (flow.backlog.length > 0) this.#waiting.push(flow)

@@ -10,6 +10,10 @@ it.each(rotating(seedsOr(6)))('a slow cluster keeps working: seed %i', async (se
   expectPassed(await (seed === 2 ? runSeedTwice : runSeed)(seed, { isSlow: true }), '--slow ')
 })
 
+it.each(rotating(seedsOr(4)))('members that fall behind are not taken for healthy: seed %i', async (seed) => {
+  expectPassed(await runSeed(seed, { isUnequal: true }), '--unequal ')
+})
+
 it('a cluster bootstraps with the slowest disks, before its links lose messages', async () => {
   const result = await runSeed(176, { isSlow: true })
   const { slowness, network } = result.swarm

@@ -25,16 +25,26 @@ export class SlowLinks {
     return Math.max(this.#machine(from).roundTripMs, this.#machine(to).roundTripMs) / 2
   }
 
+  /** Limits the bandwidth of the links to a member. They must not share an uplink. */
+  narrow(to: NodeId, megabits: number): void {
+    for (const from of this.#members)
+      this.#bottleneck(from, to).megabits = Math.min(megabits, this.#machine(from).megabits)
+  }
+
   send(from: NodeId, to: NodeId, lane: Lane, transmission: Transmission): void {
-    const { isUplinkShared, queueMs, hasAppendConnections } = this.#slowness
+    const flow = lane === 'append' && !this.#slowness.hasAppendConnections ? 'raft' : lane
+    this.#bottleneck(from, to).send(`${to} ${flow}`, transmission)
+  }
+
+  #bottleneck(from: NodeId, to: NodeId): Bottleneck {
+    const { isUplinkShared, queueMs } = this.#slowness
     const link = isUplinkShared ? from : `${from}>${to}`
     let bottleneck = this.#bottlenecks.get(link)
     if (bottleneck === undefined) {
       bottleneck = new Bottleneck(this.#world, this.#machine(from).megabits, queueMs)
       this.#bottlenecks.set(link, bottleneck)
     }
-    const flow = lane === 'append' && !hasAppendConnections ? 'raft' : lane
-    bottleneck.send(`${to} ${flow}`, transmission)
+    return bottleneck
   }
 
   #machine(id: NodeId): SlowMachine {

@@ -10,6 +10,10 @@ export const MEASURES = {
   'late-expiry': "from the end of a dead holder's TTL to the expiry",
   'ready-with-hung-disk': 'from the hang of a disk until its node was not ready',
   'ready-without-serving': 'a node was ready, but completed no request',
+  transfer: 'no commit during a transfer to a healthy member',
+  'rejected-transfer': 'no commit during a transfer to a member that is behind or unreachable',
+  'stale-mirror': 'a current mirror lacked a change',
+  'silent-mirror': 'a mirror received no change',
 } as const
 
 export type Measure = keyof typeof MEASURES
