@@ -133,10 +133,11 @@ describe.each(['leader', 'other'])('a transfer that is requested through the %s 
     expect(pauseMs).toBeLessThanOrEqual(100)
   })
 
-  it('reaches a distant target with a slow disk, and no write fails', async () => {
+  it.each([1, 1_000])('reaches a distant target with syncs of %i ms, and no write fails', async (syncMs) => {
     const members = await start()
-    cluster.latencyMs = 75
-    cluster.disk(members.far).latencyMs = () => 1_000
+    const far = cluster.idOf(members.far)
+    cluster.delayOf = ({ from, to }) => (from === far || to === far ? 75 : 0)
+    cluster.disk(members.far).latencyMs = () => syncMs
     await write(10_000)
     expect([(await transfer(members[through], members.far)).result, cluster.leader]).toEqual(['done', members.far])
     await cluster.until(() => writes.every(({ answer }) => answer !== undefined))

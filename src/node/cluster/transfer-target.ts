@@ -18,10 +18,16 @@ const ROUND_TRIP_MS_MAX = 750
 
 export interface TransferTargetParts {
   readonly clock: Clock
-  readonly transport: Pick<PeerTransport, 'control' | 'roundTripMs'>
+  readonly transport: Pick<PeerTransport, 'control'>
   readonly health: Pick<PeerHealth, 'isAlive' | 'needsSnapshot' | 'lagsBy'>
   /** Whether this node keeps its own state current. */
   readonly isProgressing: () => boolean
+}
+
+interface TargetReport {
+  /** The lag that its link and its disk explain. */
+  readonly usualMs: number
+  readonly isProgressing: boolean
 }
 
 /** Resolves with undefined once the target is ready or `isWanted` is false, and otherwise with the obstacle. */
@@ -30,28 +36,38 @@ export async function awaitTarget(
   target: NodeId,
   isWanted: () => boolean,
 ): Promise<string | undefined> {
-  const { clock, transport } = parts
+  const { clock } = parts
   const endMs = clock.now() + WAIT_MS
-  let report: unknown
+  let report: TargetReport | undefined
   for (;;) {
-    const timeoutMs = Math.ceil(Math.max(SWEEP_MS, endMs - clock.now()))
     // The last request may have too little time, so the previous report stays valid.
-    report = await transport.control(target, 'state-sums', {}, timeoutMs).catch(() => report)
+    report = await ask(parts, target, Math.ceil(Math.max(SWEEP_MS, endMs - clock.now()))).catch(() => report)
     const obstacle = isWanted() ? obstacleOf(parts, target, report) : undefined
     if (obstacle === undefined || clock.now() + SWEEP_MS >= endMs) return obstacle
     await sleep(clock, SWEEP_MS)
   }
 }
 
-function obstacleOf(parts: TransferTargetParts, target: NodeId, report: unknown): string | undefined {
-  const { health, transport } = parts
-  if (!health.isAlive(target)) return 'is unreachable'
-  if (health.needsSnapshot(target)) return 'is behind: it needs a snapshot'
-  if (!isObject(report)) return 'responds too slowly'
-  const { syncMs, isProgressing } = report
+async function ask(
+  { clock, transport }: TransferTargetParts,
+  target: NodeId,
+  timeoutMs: number,
+): Promise<TargetReport> {
+  const askedAtMs = clock.now()
+  const response = await transport.control(target, 'state-sums', {}, timeoutMs)
+  const { syncMs, isProgressing } = isObject(response) ? response : {}
+  const roundTripMs = Math.min(clock.now() - askedAtMs, ROUND_TRIP_MS_MAX)
   // An entry may wait for one sync before its own starts. Nodes of 0.12.0 and earlier do not report their duration.
   const writeMs = Math.min(typeof syncMs === 'number' ? 2 * syncMs : Infinity, LIMITS.slowLogWriteMsMax)
-  const usualMs = Math.ceil(Math.min(transport.roundTripMs?.(target) ?? 0, ROUND_TRIP_MS_MAX) + writeMs + 2 * SWEEP_MS)
+  return { usualMs: Math.ceil(roundTripMs + writeMs + 2 * SWEEP_MS), isProgressing: isProgressing !== false }
+}
+
+function obstacleOf(parts: TransferTargetParts, target: NodeId, report: TargetReport | undefined): string | undefined {
+  const { health } = parts
+  if (!health.isAlive(target)) return 'is unreachable'
+  if (health.needsSnapshot(target)) return 'is behind: it needs a snapshot'
+  if (report === undefined) return 'responds too slowly'
+  const { usualMs, isProgressing } = report
   if (health.lagsBy(target, usualMs)) return `is behind: it lacks entries that were committed over ${usualMs} ms ago`
-  return isProgressing === false && parts.isProgressing() ? 'is behind: it has not applied recent entries' : undefined
+  return !isProgressing && parts.isProgressing() ? 'is behind: it has not applied recent entries' : undefined
 }
