@@ -3,6 +3,9 @@
 /** With the value `true`, a node rejects or ends a stream if it has no leader (NO_LEADER) or is behind (TOO_STALE). */
 export const REQUIRE_LEADER_HEADER = 'Quorate-Require-Leader'
 
+/** Replaces `Quorate-Leader` if the node knows no leader. A proxy may remove that header, but not this one. */
+export const NO_LEADER_HEADER = 'Quorate-No-Leader'
+
 /**
  * Marks a batch of keep-alives. The value is the number of milliseconds for which the node may hold the batch, so that
  * it shares a log entry with others.

@@ -153,7 +153,8 @@ export function exactDescription(release: string): object {
       license: { name: 'MIT', identifier: 'MIT' },
       description:
         'A replicated key-value store. Every response has the headers Quorate-Revision, Quorate-Term, Quorate-Node, ' +
-        'Quorate-Store and, if the node knows a leader, Quorate-Leader. Every error is a problem document.',
+        'Quorate-Store and Quorate-Leader, or Quorate-No-Leader if the node knows no leader. ' +
+        'Every error is a problem document.',
     },
     // A relative URL is correct under every address by which a client can reach the node.
     servers: [{ url: '/', description: 'The node that served this document. Every node serves all operations' }],

@@ -24,7 +24,7 @@ export const published = new Ajv2020({ schemas: parse(openApiText('0')).componen
 
 /** Headers for framing, caching and browsers, and those that the description declares for all responses. */
 const GENERAL_HEADER =
-  /^(Content-(Type|Length|Encoding)|Connection|Cache-Control|Vary|X-.*|.*-Policy|Quorate-(Revision|Term|Node|Leader|Store))$/
+  /^(Content-(Type|Length|Encoding)|Connection|Cache-Control|Vary|X-.*|.*-Policy|Quorate-(Revision|Term|Node|Leader|No-Leader|Store))$/
 
 export function violationsOf(
   request: Pick<HttpRequest, 'method' | 'route' | 'target'>,

@@ -73,13 +73,13 @@ describe('an error from the node', () => {
     expect(broken.map((error) => error.message)).toEqual(['one is two', 'two is three'])
   })
 
-  it('omits the leader header if there is no leader', async () => {
+  it('replaces the leader header if there is no leader', async () => {
     const { app, node } = await openApp()
     node.nodeInfo = () => ({ ...node.real.nodeInfo(), term: 3, leaderName: undefined })
     node.failure = new QuorateError('NO_LEADER', 'There is no leader.')
     const response = await app.server.inject({ url: '/v1/kv/a' })
     expect(response.headers).not.toHaveProperty('quorate-leader')
-    expect(response.headers['quorate-term']).toBe('3')
+    expect(response.headers).toMatchObject({ 'quorate-no-leader': 'true', 'quorate-term': '3' })
   })
 })
 

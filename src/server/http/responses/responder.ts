@@ -2,6 +2,7 @@
 // documents.
 import { Socket } from 'node:net'
 import { QuorateError } from '../../../api/errors.ts'
+import { NO_LEADER_HEADER } from '../../../api/headers.ts'
 import type { ClientIdentity } from '../../../api/usage.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
 import { MemoryBudget, type Reservation } from '../../budget/memory-budget.ts'
@@ -172,6 +173,7 @@ export class Responder {
       vitals.name,
     ]
     if (vitals.leaderName !== undefined) headers.push('Quorate-Leader', vitals.leaderName)
+    else headers.push(NO_LEADER_HEADER, 'true')
     if (vitals.store !== undefined) headers.push('Quorate-Store', vitals.store)
     if (this.isLeaving) headers.push('Connection', 'close')
     return headers
