@@ -187,8 +187,17 @@ test.each([
   endpoints.add(advertised)
   endpoints.observe(advertised, headers)
   endpoints.suspect(advertised)
-  endpoints.passedCheck(advertised, { ...headers, ...node })
+  endpoints.passedCheck(advertised, { ...headers, ...node }, true)
   expect(endpoints.all.includes(advertised)).toBe(isKept)
+})
+
+test('an advertised address that has not failed passes a health check although a proxy hides its node', () => {
+  const endpoints = new Endpoints(['http://b:1'], new Prng(1), () => 0)
+  const advertised = newEndpoint('http://a:1', { name: 'a', isProvisional: true })
+  endpoints.add(advertised)
+  endpoints.noteLeader(advertised, false)
+  endpoints.passedCheck(advertised, undefined, true)
+  expect(advertised.mayLackLeader).toBe(false)
 })
 
 test.each([

@@ -48,11 +48,11 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
   const streams = new Set<PassThrough>()
 
   function headersOf(node: string, type: string) {
-    return {
+    const headers = {
       'content-type': type,
       'quorate-node': node,
       'quorate-term': '1',
-      'quorate-leader': world.leader,
+      ...(world.leaderless.includes(node) ? { 'quorate-no-leader': 'true' } : { 'quorate-leader': world.leader }),
       'quorate-store': world.store,
       'quorate-revision': '42',
       'quorate-create-revision': '42',
@@ -60,6 +60,7 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
       'quorate-reconnect-spread': String(world.reconnectWindowMs),
       etag: '"42"',
     }
+    return Object.fromEntries(Object.entries(headers).filter(([name]) => !world.missingHeaders.includes(name)))
   }
 
   function respond({ node, what, request }: SentRequest) {
@@ -144,6 +145,10 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     client,
     clock,
     leader: nodes[0],
+    /** The headers of these nodes say that they know no leader. */
+    leaderless: [] as string[],
+    /** A proxy removes these headers, or an older node does not send them. */
+    missingHeaders: [] as string[],
     /** The name and ID of the store. */
     store: 'main 1',
     reconnectWindowMs: 0,

@@ -407,6 +407,131 @@ describe('a node that the client cannot reach', () => {
   })
 })
 
+/** Like real nodes, those without a leader hold a request before they reject it. */
+function partition(world, leaderless: string[], silent: string[] = []): void {
+  world.leaderless = leaderless
+  world.react = ({ node, what, timeoutMs }) => {
+    if (silent.includes(node)) return 'unreachable'
+    if (!leaderless.includes(node) || what === 'version') return 0
+    return { code: 'NO_LEADER', afterMs: Math.min(2_000, timeoutMs / 2) }
+  }
+}
+
+async function readersOf(world, count = 30): Promise<string[]> {
+  world.sent = []
+  for (let made = 0; made < count; made++) {
+    await world.time(world.client.get('key'))
+    await world.pass(100)
+  }
+  return nodesOf(world, 'read')
+}
+
+describe('a node without a leader', () => {
+  const FIVE = ['a', 'b', 'c', 'd', 'e']
+  const HEADERS = [[], ['quorate-leader'], ['quorate-node', 'quorate-leader'], ['quorate-no-leader']]
+
+  test.each(HEADERS.map((names) => [names]))(
+    'leader preference: without the headers %j, one read goes to the node, until it has a leader again',
+    async (missingHeaders) => {
+      const world = Object.assign(scriptedWorld({ readFrom: 'any' }), { missingHeaders })
+      await readersOf(world)
+      partition(world, ['b'])
+      expect((await readersOf(world, 60)).filter((node) => node === 'b')).toHaveLength(1)
+      expect(world.timesOf('version').length).toBeGreaterThan(1)
+      expect(Math.min(...gapsOf(world.timesOf('version')))).toBeGreaterThanOrEqual(1_000)
+      partition(world, [])
+      expect(await readersOf(world)).toContain('b')
+    },
+  )
+
+  test('leader preference: it ends behind a proxy that hides whether an older node has a leader', async () => {
+    const missingHeaders = ['quorate-leader', 'quorate-no-leader']
+    const world = Object.assign(scriptedWorld({ readFrom: 'any' }), { missingHeaders })
+    partition(world, ['b'])
+    expect(await readersOf(world)).toContain('b')
+    partition(world, [])
+    expect(await readersOf(world)).toContain('b')
+  })
+
+  test.each(SEEDS)('leader preference: renewals and new streams avoid the node, seed %i', async (seed) => {
+    const world = scriptedWorld({ readFrom: 'any', seed })
+    await world.time(world.client.lease({ ttlMs: 15_000 }))
+    await world.pass(6_000)
+    const home = nodesOf(world, 'lease-keep-alive')[0]
+    partition(world, [home])
+    await world.pass(10_000)
+    world.sent = []
+    for (let count = 0; count < 6; count++) await open(world)
+    await world.pass(10_000)
+    expect(nodesOf(world, 'lease-keep-alive')).not.toHaveLength(0)
+    expect([...nodesOf(world, 'lease-keep-alive'), ...nodesOf(world, 'watch')]).not.toContain(home)
+  })
+
+  test('leader preference: if no node has a leader, stale reads use one that responds', async () => {
+    const world = scriptedWorld()
+    await world.warmUp()
+    partition(world, ['b', 'c'], ['a'])
+    expect((await world.time(world.client.get('key'))).error).toBeDefined()
+    world.react = ({ node }) => (node === 'a' ? 'unreachable' : 0)
+    for (let count = 0; count < 10; count++) {
+      expect(await world.time(world.client.get('key', { consistency: 'stale' }))).toEqual({ ms: 0 })
+      await world.pass(1_000)
+    }
+    expect(world.client.isConnected).toBe(true)
+  })
+
+  test.each(HEADERS.map((names) => [names]))(
+    'leader preference: without the headers %j, a lapsed lease is renewed once there is a leader',
+    async (missingHeaders) => {
+      const world = Object.assign(scriptedWorld(), { missingHeaders })
+      await readersOf(world)
+      world.client.keepRegistered('key', '', { ttlMs: 3_000, onProblem })
+      await world.pass(2_000)
+      partition(world, ['a', 'b', 'c'])
+      await world.pass(10_000)
+      world.sent = []
+      await world.pass(10_000)
+      expect(nodesOf(world, 'lease-keep-alive')).toEqual([])
+      partition(world, [])
+      await world.pass(10_000)
+      expect(nodesOf(world, 'lease-keep-alive')).not.toHaveLength(0)
+    },
+  )
+
+  test.each(SEEDS)("survey: a new client's third attempt finds the only node that works, seed %i", async (seed) => {
+    const world = scriptedWorld({ nodes: FIVE, seed })
+    partition(world, ['c', 'd'], ['a', 'b'])
+    expect((await world.time(world.client.get('key'))).error).toBeUndefined()
+    expect(nodesOf(world, 'read').indexOf('e')).toBeLessThan(3)
+  })
+
+  test('survey: discovery causes none', async () => {
+    const world = scriptedWorld({ nodes: FIVE, followAdvertised: 'verified' })
+    await world.warmUp()
+    world.react = ({ what }) => (what === 'cluster' ? 'silent' : 0)
+    await world.pass(12_000)
+    expect(checksOf(world).length).toBeGreaterThan(1)
+    expect(nodesOf(world, 'version')).toEqual([])
+  })
+
+  test.each([
+    ['the leader has crashed', FIVE, 'refused', 0],
+    ['an early hedge succeeds', FIVE, 'silent', 0],
+    ['there are three nodes', ['a', 'b', 'c'], 'silent', 0, 1_000],
+    ['the fleet is large', FIVE, 'silent', 2_000],
+  ])('survey: there is none if %s', async (_, nodes, reaction, reconnectWindowMs, latencyMs = 0) => {
+    const world = Object.assign(scriptedWorld({ nodes }), { reconnectWindowMs })
+    await open(world)
+    await world.warmUp()
+    await observe(world, latencyMs)
+    await world.pass(100)
+    world.react = ({ node }) => (node === 'a' ? reaction : 0)
+    expect((await world.time(world.client.get('key'))).error).toBeUndefined()
+    expect(world.sent[0].node).toBe('a')
+    expect(nodesOf(world, 'version').filter((node) => node !== 'a')).toEqual([])
+  })
+})
+
 describe('overload', () => {
   test.each([
     ['kv', (world) => world.client.mirror('b', { waitForCluster: true, onProblem })],

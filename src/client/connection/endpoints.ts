@@ -3,7 +3,7 @@
 import { assert } from '../../lib/assert.ts'
 import type { Prng } from '../../lib/prng.ts'
 import { splitEndpoint } from './endpoint-address.ts'
-import { ejectionMs } from './timing.ts'
+import { ejectionMs, LEADER_CHECK_MS } from './timing.ts'
 
 export interface Endpoint {
   /** For example http://127.0.0.1:7700 or http://gateway/store. */
@@ -25,6 +25,12 @@ export interface Endpoint {
   isEjected: boolean
   /** When it last passed a health check. */
   checkedAtMs: number
+  /** Its node has no leader, or has yet to show one in a survey. Attempts prefer other nodes, but never skip it. */
+  mayLackLeader: boolean
+  /** When `mayLackLeader` was last set or cleared. */
+  notedAtMs: number
+  /** A response from it has named a leader, so no proxy removes that header. */
+  hasNamedLeader: boolean
   /** It leads to a store that has not served the client, and has rejected its token. */
   rejectsToken: boolean
 }
@@ -136,11 +142,28 @@ export class Endpoints {
     if (up.length === 0) return open.reduce((a, b) => (b.downUntilMs < a.downUntilMs ? b : a))
 
     const preferred = this.#prefer(route, up)
-    if (!preferred.isEjected || route === 'spread') return preferred
-    const working = up.filter(({ isEjected }) => !isEjected)
-    if (working.length === 0) return preferred
-    this.onCheckDue?.(preferred)
-    return this.#prefer(route, working)
+    if ((!preferred.isEjected || route === 'spread') && !preferred.mayLackLeader) return preferred
+    const bestRank = Math.min(...up.map(rankOf))
+    if (rankOf(preferred) === bestRank) return preferred
+    if (preferred.isEjected || nowMs - preferred.notedAtMs >= LEADER_CHECK_MS) this.onCheckDue?.(preferred)
+    const best = up.filter((endpoint) => rankOf(endpoint) === bestRank)
+    return this.#prefer(route, best)
+  }
+
+  /** Checks the untried endpoints without news since `sinceMs`. A request has time to try only two of them itself. */
+  survey(tried: ReadonlySet<Endpoint>, sinceMs: number): void {
+    const nowMs = this.#now()
+    const untried = this.#all.filter((endpoint) => !tried.has(endpoint) && endpoint.downUntilMs <= nowMs)
+    if (untried.length <= 2) return
+    for (const endpoint of untried.filter(({ notedAtMs }) => notedAtMs < sinceMs)) {
+      this.noteLeader(endpoint, false)
+      this.onCheckDue?.(endpoint)
+    }
+  }
+
+  noteLeader(endpoint: Endpoint, hasLeader: boolean): void {
+    endpoint.mayLackLeader = !hasLeader
+    endpoint.notedAtMs = this.#now()
   }
 
   /** The client has made too few calls to look for the leader, and has no reason to avoid a node. */
@@ -164,7 +187,7 @@ export class Endpoints {
 
   #chooseHome(tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
     const home = this.#home
-    if (home !== undefined && !tried.has(home) && this.#all.includes(home)) return home
+    if (home?.mayLackLeader === false && !tried.has(home) && this.#all.includes(home)) return home
     return (this.#home = this.choose('spread', tried, nowMs))
   }
 
@@ -197,6 +220,7 @@ export class Endpoints {
     // The presumed leader is trusted even if it reports a lower term, because older nodes do not name their store.
     const isLeaderItself = formerName !== undefined && formerName === formerLeader
     endpoint.name = headers.name
+    endpoint.hasNamedLeader ||= headers.leaderName !== undefined
     if (headers.term >= this.#term || isLeaderItself) {
       // A node without a leader may be the only one that is partitioned, so a recent confirmation outweighs it.
       const isConfirmed = this.#now() - this.#leaderNamedAtMs < LIMITS.leaderConfirmedMs
@@ -236,16 +260,19 @@ export class Endpoints {
     endpoint.isEjected = true
   }
 
-  /** Only a real response resets the count of failures. `node` is undefined if a gateway has responded. */
-  passedCheck(endpoint: Endpoint, node: NodeHeaders | undefined): void {
-    if (endpoint.isProvisional && (node?.name !== endpoint.name || node?.storeId !== this.#storeId))
+  /** Only a real response resets the count of failures. `node` is undefined if a proxy hides the node. */
+  passedCheck(endpoint: Endpoint, node: NodeHeaders | undefined, hasLeader: boolean): void {
+    const mustMatch = endpoint.isProvisional && (endpoint.isEjected || node !== undefined)
+    if (mustMatch && (node?.name !== endpoint.name || node?.storeId !== this.#storeId))
       return this.failedCheck(endpoint, 'another server responds at this address')
     endpoint.isEjected = false
-    endpoint.checkedAtMs = this.#now()
+    this.noteLeader(endpoint, hasLeader)
+    if (hasLeader) endpoint.checkedAtMs = this.#now()
   }
 
   /** Turns a suspicion into a failure, or prolongs an ejection. */
   failedCheck(endpoint: Endpoint, reason: string): void {
+    if (endpoint.mayLackLeader) this.noteLeader(endpoint, false)
     if (!endpoint.isEjected) return
     if (endpoint.failuresInRow === 0) this.down(endpoint, this.#now(), reason)
     else this.#eject(endpoint, this.#now())
@@ -286,6 +313,9 @@ function readmit(endpoint: Endpoint): void {
   endpoint.isEjected = false
 }
 
+/** Lower is better. A node without a leader still serves stale reads, and holds other requests during an election. */
+const rankOf = ({ isEjected, mayLackLeader }: Endpoint): number => (isEjected ? 2 : mayLackLeader ? 1 : 0)
+
 /** True if the endpoint has neither responded nor failed yet, so it could be any member. */
 const isUntested = ({ name, failuresInRow }: Endpoint): boolean => name === undefined && failuresInRow === 0
 
@@ -298,5 +328,8 @@ export const newEndpoint = (url: string, facts: { name?: string; isProvisional?:
   downUntilMs: 0,
   isEjected: false,
   checkedAtMs: -Infinity,
+  mayLackLeader: false,
+  notedAtMs: -Infinity,
+  hasNamedLeader: false,
   rejectsToken: false,
 })

@@ -1,11 +1,11 @@
-// Finds out whether an ejected or silent endpoint works, so that the application's calls need not. Only an attempt
+// Finds out whether an endpoint works and has a leader, so that the application's calls need not. Only an attempt
 // causes a check, so an idle client sends none.
 import { messageOf } from '../../lib/errors.ts'
 import { Call } from './call.ts'
 import type { CallHost } from './call-host.ts'
-import type { Endpoint, NodeHeaders } from './endpoints.ts'
+import type { Endpoint, Endpoints } from './endpoints.ts'
 import { readRequest, type ClientRequest } from './requests.ts'
-import { expectStatus, nodeHeaders, ResponseError } from './responses.ts'
+import { expectStatus, lacksLeader, nodeHeaders, ResponseError } from './responses.ts'
 import type { TransportResponse } from './transport.ts'
 
 export function checkEjectedEndpoints(host: CallHost): void {
@@ -16,35 +16,39 @@ export function checkEjectedEndpoints(host: CallHost): void {
     checking.add(endpoint)
     const settings = { timeout: timing.healthCheckMs, signal: undefined, only: endpoint, isProbe: true }
     host
-      .track(new Call(host.context, leaderCheck('a health check'), settings))
+      .track(new Call(host.context, nodeCheck('a health check'), settings))
       .finally(() => checking.delete(endpoint))
       .then(
-        (node) => endpoints.passedCheck(endpoint, node),
+        (response) =>
+          endpoints.passedCheck(endpoint, nodeHeaders(response), !lacksLeader(response, endpoint.hasNamedLeader)),
         (error: unknown) => endpoints.failedCheck(endpoint, messageOf(error)),
       )
   }
 }
 
 /** Succeeds if a node responds. */
-export const nodeCheck = (name: string, parse = requireNode): ClientRequest<NodeHeaders | undefined> => ({
-  ...readRequest(name, '/version', parse, { takesTimeout: false }),
+export const nodeCheck = (name: string): ClientRequest<TransportResponse> => ({
+  ...readRequest(name, '/version', requireNode, { takesTimeout: false }),
   isApart: true,
 })
 
 /** Succeeds if a node that has a leader responds. */
-export const leaderCheck = (name: string): ClientRequest<NodeHeaders | undefined> => nodeCheck(name, requireLeader)
+export const leaderCheck = (name: string, endpoints: Endpoints): ClientRequest<void> => ({
+  ...nodeCheck(name),
+  parse: (response) => requireLeader(requireNode(response), endpoints),
+})
 
-function requireNode(response: TransportResponse): NodeHeaders | undefined {
-  const node = nodeHeaders(response)
+function requireNode(response: TransportResponse): TransportResponse {
   // A gateway may pass only the routes under /v1.
-  if (response.status < 400 || response.status >= 500 || node !== undefined) expectStatus(response, 200)
-  return node
+  if (response.status < 400 || response.status >= 500 || nodeHeaders(response) !== undefined)
+    expectStatus(response, 200)
+  return response
 }
 
-function requireLeader(response: TransportResponse): NodeHeaders | undefined {
-  const node = requireNode(response)
-  // A proxy may remove the names.
-  if (node === undefined || node.leaderName !== undefined) return node
+function requireLeader(response: TransportResponse, { all }: Endpoints): void {
+  const node = nodeHeaders(response)
+  const hasNamedLeader = all.every((endpoint) => endpoint.name !== node?.name || endpoint.hasNamedLeader)
+  if (!lacksLeader(response, hasNamedLeader)) return
   const message = 'the node has no leader'
   throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }

@@ -5,6 +5,7 @@ import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { revisionOfTag } from '../../api/entity-tags.ts'
 import { ERRORS, isErrorCode, type Outcome } from '../../api/errors.ts'
+import { NO_LEADER_HEADER } from '../../api/headers.ts'
 import { isRetryableClientCode, type ClientErrorCode } from '../errors/client-error.ts'
 import { parseStoreIdentity } from '../../api/store-identity.ts'
 import type { NodeHeaders } from './endpoints.ts'
@@ -81,6 +82,13 @@ export function nodeHeaders(response: ResponseHead): NodeHeaders | undefined {
   if (leaderName !== undefined && !MEMBER_NAME.test(leaderName)) return undefined
   return { name, leaderName, term, storeId: parseStoreIdentity(header(response, 'quorate-store') ?? '').id }
 }
+
+/** An older node only omits the leader's name, as a proxy may. That counts if the endpoint has named one before. */
+export const lacksLeader = (response: ResponseHead, hasNamedLeader: boolean): boolean =>
+  header(response, NO_LEADER) !== undefined ||
+  (hasNamedLeader && header(response, 'quorate-leader') === undefined && nodeHeaders(response) !== undefined)
+
+const NO_LEADER = NO_LEADER_HEADER.toLowerCase()
 
 /** Returns the store revision that the response reflects. */
 export const storeRevision = (response: ResponseHead): number | undefined => numberHeader(response, 'quorate-revision')

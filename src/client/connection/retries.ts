@@ -8,11 +8,15 @@ import { backoffMs } from './timing.ts'
 export class Retries {
   readonly #context: CallContext
   readonly #tried = new Set<Endpoint>()
+  readonly #isProbe: boolean
   #attempts = 0
   #backoffs = 0
+  /** When the latest attempt of this round started. */
+  #startedMs = Infinity
 
-  constructor(context: CallContext) {
+  constructor(context: CallContext, isProbe = false) {
     this.#context = context
+    this.#isProbe = isProbe
   }
 
   get attempts(): number {
@@ -30,8 +34,11 @@ export class Retries {
 
   /** Returns the endpoint of the next attempt. */
   next(to: Route | Endpoint): Endpoint {
-    const { endpoints, clock } = this.#context
-    const endpoint = typeof to === 'string' ? endpoints.choose(to, this.#tried, clock.now()) : to
+    const { endpoints, clock, timing } = this.#context
+    const nowMs = clock.now()
+    if (!this.#isProbe && timing.surveysAfter(nowMs - this.#startedMs)) endpoints.survey(this.#tried, this.#startedMs)
+    const endpoint = typeof to === 'string' ? endpoints.choose(to, this.#tried, nowMs) : to
+    this.#startedMs = nowMs
     this.#tried.add(endpoint)
     this.#attempts++
     return endpoint
@@ -47,6 +54,7 @@ export class Retries {
   /** Allows every endpoint to be tried again. */
   startRound(): void {
     this.#tried.clear()
+    this.#startedMs = Infinity
   }
 
   /** Forgets everything but the attempt at `current`. */

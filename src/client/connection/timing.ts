@@ -49,6 +49,9 @@ export const BACKOFF = { msMin: 20, msMax: 1_000 } as const
 
 const EJECTION = { msMin: 100, msMax: 5_000 } as const
 
+/** The minimum interval between the health checks of a node that may have no leader. */
+export const LEADER_CHECK_MS = 1_000
+
 const OVERLOAD = {
   /** More silence than this means congestion. A single attempt at a frozen node stays below it. */
   congestedMs: 2_000,
@@ -261,6 +264,11 @@ export class Timing implements DeadlineSource {
   /** A node that is too slow for the application's calls is not healthy. */
   get healthCheckMs(): number {
     return Math.min(this.probeMs, this.#configuredMs ?? Infinity)
+  }
+
+  /** Whether a request checks the other nodes after an attempt of `waitedMs`. An ordinary election takes less time. */
+  surveysAfter(waitedMs: number): boolean {
+    return waitedMs >= ATTEMPT.msMin && this.#windowMs <= SLOW_MS
   }
 
   /** Whether an aborted attempt was silent for unusually long. A signal may be a timeout that precedes every hedge. */

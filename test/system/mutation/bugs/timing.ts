@@ -50,6 +50,8 @@ export const TIMING_BUGS: readonly Bug[] = [
     ['T17a', 'discovery deferral', 'a starting fleet checks', '&& need.hasAllAddresses', '&& false'],
     ['T17b', 'discovery deferral', 'checks add to an overload', '&& !hasOtherAddresses', '&& false'],
     ['T18', 'late timer', 'a busy process retries', 'lateMs: 100', 'lateMs: Infinity'],
+    ['T22c', 'survey', 'every election causes one', 'waitedMs >= ATTEMPT.msMin', 'waitedMs >= 0'],
+    ['T22d', 'survey', 'a large fleet has one', ' && this.#windowMs <= SLOW_MS', ''],
   ]),
   ...inFile(
     'connection/timing.ts',
@@ -92,7 +94,18 @@ export const TIMING_BUGS: readonly Bug[] = [
   ...inFile('connection/endpoints.ts', [
     ['T8', 'leader first', 'calls take an extra hop', "if (route === 'leader' &&", 'if (false &&'],
     ['T9b', 'outlier ejection', 'calls serve as probes', 'endpoint.isEjected = true', ''],
-    ['T9c', 'outlier ejection', 'calls never return', 'this.onCheckDue?.(preferred)', ''],
+    ['T9c', 'outlier ejection', 'calls never return', 'this.onCheckDue?.(preferred)', 'void 0'],
+    [
+      'T21a',
+      'leader preference',
+      'calls keep waiting at the node',
+      'mayLackLeader = !hasLeader',
+      'mayLackLeader = false',
+    ],
+    ['T21b', 'leader preference', 'a silent node is preferred', 'isEjected ? 2', 'isEjected ? 1'],
+    ['T21c', 'leader preference', 'every call starts a check', '>= LEADER_CHECK_MS', '>= 0'],
+    ['T22a', 'survey', 'a call tries the nodes one by one', 'untried.length <= 2', 'true'],
+    ['T22b', 'survey', 'a small cluster has one', 'untried.length <= 2', 'false'],
   ]),
   ...inFile(
     'connection/undici-transport.ts',
