@@ -1,5 +1,6 @@
-// What the campaign needs from the nodes beyond the faults of the test kit: their state, empty or restored disks, and a
-// history that takes time to read. vitest.config.ts opens the private fields of the kit's cluster for this purpose.
+// What the campaign needs from the nodes beyond the faults of the test kit: their state, empty or restored disks,
+// single links, and a history that takes time to read. vitest.config.ts opens the private fields of the kit's cluster
+// for this purpose.
 import { encodeConfiguration } from '../../../src/node/configuration-codec.ts'
 import type { LatestRecord } from '../../../src/node/ports.ts'
 import { bootstrapEntries } from '../../../src/restore/bootstrap-entries.ts'
@@ -62,6 +63,12 @@ export async function restoreDisks(world: World, backup: readonly Uint8Array[]):
 /** Starts a node. Unlike `restart`, it does not wait for a majority to be ready, which in a new cluster needs all. */
 export const startNode = ({ cluster }: World, name: string): Promise<void> =>
   Reflect.get(cluster, '$start').call(cluster, name)
+
+/** Cuts or restores the link between two nodes. */
+export function setLink({ cluster }: World, one: string, other: string, isUp: boolean): void {
+  const idOf = (name: string): string => Reflect.get(cluster, '$members').get(name).info.id
+  Reflect.get(cluster, '$network').setLink(idOf(one), idOf(other), isUp)
+}
 
 /** Reads keys from the running node that has applied the most, bypassing the network. Undefined if none is running. */
 export async function readApplied(world: World, keys: readonly string[]) {
