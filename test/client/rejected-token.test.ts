@@ -17,8 +17,7 @@ async function enforce(endpoints) {
 }
 
 async function start() {
-  // With some seeds, a call spends its whole timeout on the three frozen nodes, and so never sees the rejection.
-  const cluster = await testCluster({ seed: 1, realTime: false })
+  const cluster = await testCluster({ seed: expect.getState().currentTestName, realTime: false })
   onTestFinished(() => cluster.close())
   const other = await cluster.createStore('other')
   expect(await outcomeOf(enforce(other.endpoints))).toBeUndefined()

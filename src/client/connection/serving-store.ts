@@ -31,6 +31,7 @@ const isInconclusive = (status: number): boolean => status >= 500 || [400, 403, 
 
 /** Calls report the rejection once every response has rejected the token for this long. */
 const REJECTED_MS = 30_000
+const RECENT_MS = 15_000
 
 /** The client's own store may still return and accept the token, so long-lived objects treat this as an outage. */
 export const isRejectedByOtherStore = (error: unknown): boolean =>
@@ -59,7 +60,8 @@ export class ServingStore {
   lastingRejection(startedMs: number): TokenRejection | undefined {
     if (this.#rejected === undefined) return undefined
     const { firstAtMs, lastAtMs, endpoint } = this.#rejected
-    if (lastAtMs < startedMs || lastAtMs - firstAtMs < REJECTED_MS) return undefined
+    // A request may spend its whole timeout on silent endpoints, so a rejection shortly before it counts too.
+    if (lastAtMs < startedMs - RECENT_MS || lastAtMs - firstAtMs < REJECTED_MS) return undefined
     const message = `${this.#rejected.message}, and no endpoint has accepted it for ${REJECTED_MS / 1_000} s. Either the other endpoints are down, or the store was restored and needs a new token`
     const facts = { outcome: 'not-applied', retryable: false, status: 401, details: { reason: 'other-store' } } as const
     return { endpoint, failure: { kind: 'UNAUTHENTICATED', code: 'UNAUTHENTICATED', message, ...facts } }
