@@ -21,6 +21,8 @@ export interface Ballast {
   ensure(): Promise<void>
   /** Deletes the file. Returns whether it existed. */
   release(): Promise<boolean>
+  /** Deletes the file if the disk is full. Returns whether it has. */
+  releaseIfFull(): Promise<boolean>
 }
 
 export class BallastFile implements Ballast, DiskSpace {
@@ -66,7 +68,6 @@ export class BallastFile implements Ballast, DiskSpace {
     return exists
   }
 
-  /** Deletes the ballast if the disk is full. Called at startup. */
   async releaseIfFull(): Promise<boolean> {
     const free = await this.#fileSystem.freeBytes(this.#directory)
     if (free >= FULL_BELOW_BYTES || !(await this.release())) return false

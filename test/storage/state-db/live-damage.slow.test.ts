@@ -1,5 +1,6 @@
 // No copy of damaged files is used. The state keeps working, and a verified rewrite repairs it.
 import { promises as fs } from 'node:fs'
+import { ClassicLevel } from 'classic-level'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-store.ts'
 import { BLOCK_BYTES, currentManifest, logRecords } from '../../../src/storage/state-db/disk/leveldb-manifest.ts'
@@ -16,7 +17,12 @@ async function open(writes = 2 * WRITES_PER_MIB, options = GROWING) {
   const states = await fixture.open(options)
   const failures = []
   states.current.onFailure((error) => failures.push(error))
-  onTestFinished(() => states.current.close().then(() => fixture.dispose()))
+  onTestFinished(() =>
+    states.current
+      .close()
+      .catch(String)
+      .then(() => fixture.dispose()),
+  )
   if (writes > 0) await overwrite(states.current, writes)
   await states.current.drain()
   const numbers = () => fs.readdir(`${fixture.directory}/state`)
@@ -138,6 +144,40 @@ it.each(STOPS)('a stop survives a log of state/1%s that was %s %i writes ago (se
   await LOG_DAMAGES[damage](path, bytes, new Prng(row.join()).below(bytes.length >> 1))
   await writeBatches(state, writes)
   await state.close()
+  await expectIntact(fixture, state)
+})
+
+it.each(['deleted', 'emptied'])('a stop survives a log that was %s when its memtable was full', async (damage) => {
+  for (let batches = 5; batches <= 9; batches++) {
+    const { fixture, state } = await open(0, { ...GROWING, leveldb: { recordsBufferSize: 65_536 } })
+    await writeBatches(state, batches)
+    const records = `${fixture.directory}/state/1/records/0-0`
+    for (const name of await fs.readdir(records))
+      if (name.endsWith('.log')) await (damage === 'deleted' ? fs.rm : fs.truncate)(`${records}/${name}`).catch(String)
+    await state.close()
+    await expectIntact(fixture, state)
+  }
+})
+
+it('a stop that cannot save the records fails, and leaves the main database behind them', async () => {
+  const { fixture, state, where } = await open(0)
+  await writeBatches(state, 5)
+  for (const database of ['', '/records/0-0']) await fs.truncate(await logIn(where + database))
+  const flush = vi.spyOn(ClassicLevel.prototype, 'compactRange').mockResolvedValueOnce(undefined)
+  await expect(state.close()).rejects.toThrow('saving their contents from memory has failed')
+  expect(flush).toHaveBeenCalledTimes(1)
+  const { current } = await fixture.open(GROWING)
+  await current.scrub()
+  await current.close()
+})
+
+it('a stop with intact logs succeeds although the disk rejects writes', async () => {
+  const { fixture, state } = await open(0)
+  await writeBatches(state, 5)
+  vi.spyOn(ClassicLevel.prototype, 'del').mockRejectedValue(new Error('No space left on device'))
+  const flush = vi.spyOn(ClassicLevel.prototype, 'compactRange')
+  await state.close()
+  expect(flush).not.toHaveBeenCalled()
   await expectIntact(fixture, state)
 })
 

@@ -77,6 +77,11 @@ export interface Engine {
   compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice>
   /** Frees the memtable of a database that will receive few further writes. */
   flushMemtable(): Promise<void>
+  /**
+   * Call before `close` if the data is needed again. An open database does not read its logs, so if they are damaged,
+   * only its memory has the latest batches. This saves them, or rejects.
+   */
+  saveUnlogged?(): Promise<void>
   /** Must not be called while other calls are in progress. */
   close(): Promise<void>
 }

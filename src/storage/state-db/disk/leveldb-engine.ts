@@ -18,7 +18,7 @@ import { isRecordKey } from '../format/keys.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { BEFORE_RECORDS, SliceCompactor } from './leveldb-slices.ts'
-import { findDamagedLog } from './log-damage.ts'
+import { checkOpenLogs } from './log-damage.ts'
 import type { DatabaseOptions } from './leveldb-options.ts'
 
 type Database = ClassicLevel<Buffer, Buffer>
@@ -66,6 +66,9 @@ async function logBytesIn(directory: string): Promise<number> {
   const files = await Promise.all(logs.map((name) => fs.stat(`${directory}/${name}`)))
   return files.reduce((sum, { size }) => sum + size, 0)
 }
+
+/** The size of a log record that deletes `BEFORE_RECORDS`, even if it spans two blocks. */
+const DELETION_BYTES_MAX = 32
 
 class LevelDbEngine implements Engine {
   readonly #db: Database
@@ -155,20 +158,36 @@ class LevelDbEngine implements Engine {
     await this.#db.compactRange(Buffer.of(255), Buffer.of(255))
   }
 
+  /** A flush could take seconds on a slow disk, so it is left to the next opening unless the logs would lose batches. */
+  async saveUnlogged(): Promise<void> {
+    if (!this.#hasWritten || (await this.#hasIntactLogs())) return
+    await this.flushMemtable()
+    // The binding does not report that a flush has failed.
+    if (!(await this.#hasIntactLogs()))
+      throw new Error(`the logs in ${this.#where} are damaged, and saving their contents from memory has failed`)
+  }
+
+  /** One more record reveals a log that was replaced, which does not grow, or truncated, which grows by a gap. */
+  async #hasIntactLogs(): Promise<boolean> {
+    try {
+      await checkOpenLogs(this.#where)
+      const before = await logBytesIn(this.#where)
+      // A full disk is no damage.
+      const isWritten = await this.#db.del(BEFORE_RECORDS).then(
+        () => true,
+        () => false,
+      )
+      const growth = (await logBytesIn(this.#where)) - before
+      return !isWritten || (growth > 0 && growth <= DELETION_BYTES_MAX)
+    } catch {
+      return false
+    }
+  }
+
   async close(): Promise<void> {
     this.#onClose?.()
     this.#slices.close()
-    // A flush could take seconds on a slow disk, so it is left to the next opening unless the logs would lose batches.
-    if (this.#hasWritten && !(await this.#hasIntactLogs().catch(() => false))) await this.flushMemtable()
-    this.#hasWritten = false
     await this.#db.close()
-  }
-
-  /** One more write reveals a log that was truncated, where it leaves a gap, or replaced, which then does not grow. */
-  async #hasIntactLogs(): Promise<boolean> {
-    const before = await logBytesIn(this.#where)
-    await this.#db.del(BEFORE_RECORDS)
-    return (await logBytesIn(this.#where)) > before && (await findDamagedLog(this.#where, 1)) === undefined
   }
 }
 

@@ -2,22 +2,27 @@
 // two writes, so an incomplete end is damage too.
 import { createReadStream, promises as fs } from 'node:fs'
 import { StateCorruptionError } from '../format/errors.ts'
-import { BLOCK_BYTES, HEADER_BYTES } from './leveldb-manifest.ts'
-import { databasesIn, isIntact } from './torn-manifest.ts'
+import { BLOCK_BYTES, fileName, HEADER_BYTES } from './leveldb-manifest.ts'
+import { databasesIn, isIntact, readIntactVersion } from './torn-manifest.ts'
 
 /** Throws if a log of any database of the state in `where` is damaged. */
 export async function checkLogs(where: string): Promise<void> {
-  for (const database of await databasesIn(where)) {
-    const log = await findDamagedLog(database)
-    if (log !== undefined) throw new StateCorruptionError(database, `${log} is corrupt`)
-  }
+  for (const database of await databasesIn(where)) await checkLogsOf(database)
 }
 
-/** Returns the name of a log that is damaged, or has fewer than `bytesMin`. */
-export async function findDamagedLog(database: string, bytesMin = 0): Promise<string | undefined> {
-  for (const log of (await fs.readdir(database)).filter((name) => name.endsWith('.log')))
-    if ((await fs.stat(`${database}/${log}`)).size < bytesMin || (await isDamaged(`${database}/${log}`))) return log
-  return undefined
+/** Also throws if the oldest log that the open database still needs is missing, or empty while a later one exists. */
+export async function checkOpenLogs(database: string): Promise<void> {
+  const oldest = fileName((await readIntactVersion(database)).logNumber, 'log')
+  const { size } = await fs.stat(`${database}/${oldest}`)
+  const isSucceeded = (await checkLogsOf(database)).some((log) => parseInt(log) > parseInt(oldest))
+  if (size === 0 && isSucceeded) throw new StateCorruptionError(database, `${oldest} is empty`)
+}
+
+async function checkLogsOf(database: string): Promise<string[]> {
+  const logs = (await fs.readdir(database)).filter((name) => name.endsWith('.log'))
+  for (const log of logs)
+    if (await isDamaged(`${database}/${log}`)) throw new StateCorruptionError(database, `${log} is corrupt`)
+  return logs
 }
 
 /** No fragment crosses a block, so each block is checked alone. */

@@ -297,6 +297,12 @@ export class PartitionedEngine implements StateEngine {
     })
   }
 
+  /** Stops at the first failure, because the main database must not get ahead of the records. */
+  async saveUnlogged(): Promise<void> {
+    await Promise.allSettled([this.#removing, this.#flushing])
+    for (const { engine } of this.#layout.databases) await engine.saveUnlogged?.()
+  }
+
   async close(): Promise<void> {
     await Promise.allSettled([this.#removing, this.#flushing])
     for (const database of this.#layout.databases) await database.close()

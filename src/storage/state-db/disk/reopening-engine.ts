@@ -45,6 +45,10 @@ export class ReopeningEngine implements Engine {
     return this.#call((engine) => engine.flushMemtable())
   }
 
+  saveUnlogged(): Promise<void> {
+    return this.#call(async (engine) => await engine.saveUnlogged?.())
+  }
+
   async close(): Promise<void> {
     await Promise.allSettled([this.#reopening])
     this.#reopen = undefined
@@ -89,6 +93,7 @@ export class ReopeningEngine implements Engine {
 
   async #replace(reopen: () => Promise<Engine>): Promise<void> {
     await this.#calls.over()
+    await this.#engine.saveUnlogged?.()
     await this.#engine.close()
     this.#engine = await reopen()
     this.#reopen = this.#reopening = undefined
