@@ -23,7 +23,7 @@ export async function recordedClient(options = {}, nodes = 1) {
       inFlight--
     }
   }
-  const transport = { send, stream: (request) => ports.transport.stream!(request), close: async () => {} }
+  const transport = { send, stream: (request) => world.openStream(request), close: async () => {} }
   // Without the test kit's marks, the client behaves as it does in real time.
   const clock = { now: () => ports.clock.now(), after: (...timer) => ports.clock.after(...timer) }
   const client = new Client(
@@ -37,6 +37,7 @@ export async function recordedClient(options = {}, nodes = 1) {
     sent: [],
     inFlightMax: 0,
     forward,
+    openStream: (request) => ports.transport.stream!(request),
     /** Returns a response, or undefined to forward the request. */
     intercept: (_sent) => undefined,
     /** The number of items in each request of one kind. */

@@ -55,6 +55,27 @@ test.each(SLOW_CASES)('a %s with %j, of a client with %j, is acquired if respons
   world.intercept = () => undefined
 })
 
+test.each(Object.keys(KINDS))('a %s whose reads never succeed does not block the queue', async (kind) => {
+  const world = await recordedClient()
+  const held = await KINDS[kind](world.other, {})
+  world.intercept = ({ request }) => (request.method === 'GET' ? silence(request) : undefined)
+  world.openStream = silence
+  const abort = new AbortController()
+  const blind = codeOf(KINDS[kind](world.client, { signal: abort.signal, onProblem() {} }))
+  await advance(world, 1_000)
+  let isAcquired = false
+  void KINDS[kind](world.other, {}).then(() => (isAcquired = true))
+  await advance(world, 1_000)
+  await release(held)
+  await advance(world, 14_000)
+  // The waiter behind a permit passes it over sooner.
+  expect(isAcquired).toBe(kind === 'permit')
+  await advance(world, 35_000)
+  expect(isAcquired).toBe(true)
+  abort.abort()
+  expect(await world.settle(blind)).toMatch(/^ABORTED/)
+})
+
 test('a waiter keeps its timeout through an outage that its renewals share', async () => {
   const world = await recordedClient()
   const held = await world.other.lock('l')

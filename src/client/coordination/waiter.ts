@@ -37,6 +37,8 @@ const ABORT_MS_MAX = 1_000
 const EXPIRIES_REPORTED = 5
 /** A waiter that is too slow to take its turn this often goes to the end of the queue, so that others can proceed. */
 const MISSED_TURNS_MAX = 3
+/** So does a waiter of which only the renewals succeed for this long. */
+const BLIND_MS_MAX = 20_000
 
 /** One queue entry of a waiter. If the entry expires, the waiter joins again with a new one. */
 export interface WaiterEntry extends LeaseTerm {
@@ -116,6 +118,8 @@ class Waiter<T> {
   #expiries = 0
   #missedTurns = 0
   #wasRemoved = false
+  /** The first renewal that succeeded while the other requests were failing. */
+  #blindSinceMs = -Infinity
 
   constructor(core: ClientCore, supervisor: Supervisor, protocol: QueueProtocol<T>, options: WaiterOptions) {
     this.#core = core
@@ -210,17 +214,22 @@ class Waiter<T> {
   /** Unlike a holder, a waiter keeps renewing after its TTL, because leases do not expire during an outage. */
   #startRenewal(entry: WaiterEntry): Supervisor {
     const renewal = new Supervisor(this.#core, { name: 'keepAlive', signal: this.#supervisor.signal, isNested: true })
-    const renewing = keepRenewing(this.#core, renewal, entry, ({ sentAtMs }) => this.#onRenewed(sentAtMs))
+    const renewing = keepRenewing(this.#core, renewal, entry, ({ sentAtMs }) => this.#onRenewed(entry, sentAtMs))
     renewal.endAfter(renewing).catch(() => (entry.isGone = true))
     return renewal
   }
 
-  /** If only the renewals succeed, the timeout is too short. The waiter would hold a turn without learning of it. */
-  #onRenewed(sentAtMs: number): void {
+  /** If only its renewals succeed, the waiter would hold a turn without learning of it, and block the queue. */
+  #onRenewed(entry: WaiterEntry, sentAtMs: number): void {
     const supervisor = this.#supervisor
-    const { timeoutMs, isExact } = supervisor.newDeadline()
-    if (!isExact || supervisor.lastError === undefined || sentAtMs <= supervisor.sinceMs) return
-    supervisor.timeoutMs = Math.min(Math.max(2 * timeoutMs, WIRE_LIMITS.timeoutMsDefault), WIRE_LIMITS.timeoutMsMax)
+    if (supervisor.lastError === undefined || sentAtMs <= supervisor.sinceMs) return
+    if (supervisor.newDeadline().timeoutMs < WIRE_LIMITS.timeoutMsDefault)
+      supervisor.timeoutMs = WIRE_LIMITS.timeoutMsDefault
+    if (this.#blindSinceMs <= supervisor.sinceMs) this.#blindSinceMs = sentAtMs
+    if (sentAtMs - this.#blindSinceMs < BLIND_MS_MAX) return
+    this.#blindSinceMs = -Infinity
+    entry.isGone = entry.isObsolete = true
+    this.#renewal?.close()
   }
 
   /** Makes the next attempt join the queue again, and returns the error that ends this one. */
