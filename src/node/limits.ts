@@ -123,3 +123,9 @@ export const LIMITS = {
    */
   leaderWaitMsMax: 2_000,
 } as const
+
+/**
+ * After this time, a node is stalled or behind. It is longer than the default timeout of a request, and than any step
+ * on supported hardware: three consecutive syncs of 1 s, or the largest entry on a link of 10 Mbit/s.
+ */
+export const STALL_MS = 8_000

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../src/lib/deferred.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { STALL_MS } from '../../src/node/health/stall.ts'
+import { STALL_MS } from '../../src/node/limits.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { seedsOr } from '../support/seed.ts'
 

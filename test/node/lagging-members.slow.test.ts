@@ -1,6 +1,6 @@
-// A member that responds but is behind adds no failure tolerance, takes no requested transfer, and gives up its streams.
+// A member that responds but is behind adds no failure tolerance, takes no requested transfer, and ends its streams.
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { STALL_MS } from '../../src/node/health/stall.ts'
+import { STALL_MS } from '../../src/node/limits.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster: MemoryCluster

@@ -41,11 +41,18 @@ describe('the cluster summary', () => {
     ['warning', 'The store orders is degraded', [{}], store('degraded')],
     ['warning', 'n1 is not ready', [{}], { checks: { leader: 'ok', http: 'shutting down' } }],
     ['warning', 'n1 is slow', [{}], { slow: [{ part: 'disk', detail: '' }] }],
-    ['warning', 'n2 is behind', [{}, { lagEntries: 5_000 }], {}],
+    ['warning', 'n2 is behind', [{}, { behind: true }], {}],
     ['good', 'Both members are up', [{}, {}], { ...store('healthy'), slow: [{ part: 'link', member: 'n2' }] }],
   ])('shows the worst condition: %s, %s', (health, text, facts, node) => {
     const members = facts.map((more, at) => member(`n${at + 1}`, more))
     expect(summarize(cluster(0, members), node)).toMatchObject({ health, text })
+  })
+
+  it('says what a voter that is behind means for the tolerance', () => {
+    expect(summarize(cluster(0, [member('n1'), member('n2'), member('n3', { behind: true })]))).toMatchObject({
+      text: 'n3 is behind',
+      meaning: expect.stringContaining('If another voter fails'),
+    })
   })
 
   it('names a stalled member', () => {
@@ -122,7 +129,9 @@ describe('the cluster summary', () => {
     [{ role: 'leader' }, 'good', 'Leads the cluster'],
     [{}, 'good', 'Follows the leader'],
     [{ reachable: false }, 'bad', 'Unreachable'],
-    [{ lagEntries: 12_345 }, 'warning', 'Catching up, 12,345 entries behind'],
+    [{ lagEntries: 12_345 }, 'good', 'Follows the leader'],
+    [{ behind: true }, 'warning', 'Behind the leader'],
+    [{ behind: true, snapshotBytes: 1 }, 'warning', 'Receiving a snapshot'],
     [{ kind: 'learner', role: 'learner', waitsFor: 'it receives the state' }, 'warning', 'it receives the state'],
     [{ kind: 'learner', standby: true, waitsFor: 'it is a standby' }, 'good', 'it is a standby'],
     [{ reachable: null }, 'warning', 'Status unknown'],

@@ -1,12 +1,13 @@
 // Keeps the current verdict on a node's progress and the list of slow parts, and logs their changes.
 import type { NodeStatus } from '../../api/json/status.ts'
 import type { NodeId } from '../../raft/index.ts'
+import { STALL_MS } from '../limits.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Logger, PeerTransport } from '../ports.ts'
 import { ProgressMeter, type ProgressSources } from './progress-meter.ts'
 import { SlowPartLog } from './slow-part-log.ts'
 import { slowParts, type PeerFacts, type SlowPart } from './slow-parts.ts'
-import { decideStall, isLagging, isProgressing, isStateStall, STALL_MS, type Stall } from './stall.ts'
+import { decideStall, isLagging, isProgressing, isStateStall, type Stall } from './stall.ts'
 
 export interface HealthSources extends ProgressSources {
   readonly transport: Pick<PeerTransport, 'roundTripMs' | 'connectionProblem'>

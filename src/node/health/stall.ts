@@ -6,6 +6,7 @@
 //
 // For example, a follower's disk hangs during a log write. The write makes no progress, nothing more is applied, and
 // the state grows old. After STALL_MS the node is stalled, and the cause is `log`, which comes first in STALL_CAUSES.
+import { STALL_MS } from '../limits.ts'
 
 /** In the order in which one leads to the next. */
 export const STALL_CAUSES = ['log', 'state', 'apply', 'unconfirmed', 'behind', 'commit'] as const
@@ -33,11 +34,6 @@ export interface Stall {
   readonly reason: string
 }
 
-/**
- * Longer than the default timeout of a request, and than any step on supported hardware: three consecutive syncs of
- * 1 s, or the largest entry on a link of 10 Mbit/s.
- */
-export const STALL_MS = 8_000
 /** A stall ends only when every wait is shorter than this, so that readiness does not flap around STALL_MS. */
 const RECOVERED_MS = STALL_MS / 2
 /**

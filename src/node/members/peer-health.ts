@@ -2,7 +2,7 @@
 import type { LogIndex, NodeId, PeerStatus, RaftNode, Term } from '../../raft/index.ts'
 import type { Clock } from '../ports.ts'
 import { BacklogTimer, USUAL_BACKLOG_MS_MAX } from '../backlog-timer.ts'
-import { STALL_MS } from '../health/stall.ts'
+import { STALL_MS } from '../limits.ts'
 
 interface Observed {
   isAlive: boolean

@@ -1,4 +1,4 @@
-// Detects voters that are unreachable or behind, an unsuitable number of voters, and advertised URLs that clients cannot use.
+// Detects voters that are unreachable or behind, an unsuitable number of voters, and unusable advertised URLs.
 import type { MemberStatus } from '../../../api/json/status.ts'
 import { nameOf, note, problem, type DoctorCheck, type Finding } from '../check.ts'
 

@@ -158,7 +158,7 @@ class LevelDbEngine implements Engine {
     await this.#db.compactRange(Buffer.of(255), Buffer.of(255))
   }
 
-  /** A flush could take seconds on a slow disk, so it is left to the next opening unless the logs would lose batches. */
+  /** A flush could take seconds on a slow disk, so it is skipped unless the logs would lose batches. */
   async saveUnlogged(): Promise<void> {
     if (!this.#hasWritten || (await this.#hasIntactLogs())) return
     await this.flushMemtable()
