@@ -1,4 +1,5 @@
 // `quorate cluster` and `quorate transfer-leader`.
+import type { MemberStatus } from '../../api/json/status.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
@@ -39,5 +40,16 @@ export const transferLeader = (io: DataIo, to: string | undefined, options: Comm
     await recorded(io, client.transferLeadership(to, { signal }))
     if (options.json === true) await writeJson(io, { transferred: true, ...(to === undefined ? {} : { to }) })
     else await write(io.stdout, `leadership was transferred${to === undefined ? '' : ` to ${printable(to)}`}\n`)
+    // The transfer has succeeded, so a failure to describe its consequences is no error.
+    const after = await client.cluster({ signal }).catch(() => undefined)
+    await write(io.stderr, undoNote(after?.members ?? [], to))
     return EXIT.ok
   })
+
+function undoNote(members: readonly MemberStatus[], to: string | undefined): string {
+  const rank = members.find(({ name, role }) => (to === undefined ? role === 'leader' : name === to))?.leaderRank ?? 0
+  const better = members.filter(({ kind, leaderRank = rank }) => kind === 'voter' && leaderRank < rank)
+  if (better.length === 0) return ''
+  const names = better.map(({ name }) => name).join(' or ')
+  return `note: --leader-zones will undo this transfer once ${names} has been healthy for at least 30 s\n`
+}

@@ -43,6 +43,11 @@ export class HealthMonitor {
     return this.#isProgressing
   }
 
+  /** Whether its own disk or apply is reported as slow. A slow link may only be a long one. */
+  get isSlow(): boolean {
+    return this.#slow.some(({ part }) => part === 'disk' || part === 'apply')
+  }
+
   get isLagging(): boolean {
     return this.#isLagging
   }
