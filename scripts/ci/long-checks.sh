@@ -36,6 +36,7 @@ if is_wanted simulation; then
   group 'simulation of bursts' simulate --bursts --seeds 30
   group 'simulation of slow disks and links' simulate --slow --seeds 20
   group 'simulation of unequal links' simulate --unequal --seeds 20
+  group 'simulation of zones' simulate --zones --seeds 20
 fi
 is_wanted models && group 'model checking' npx tsx scripts/simulation/check-models.ts
 if is_wanted etcd; then

@@ -20,6 +20,7 @@ reports how many seeds passed, which ones failed, and how to reproduce a failure
   --etcd                  run short simulations with etcd API clients
   --slow                  keep disks, links and apply slow, and check that the cluster still works
   --unequal               five distant members, some of which respond but fall behind
+  --zones                 five members in three zones, which fail, flap and lose links
   --idle                  no clients and one long lease, so that the nodes save the cluster time
   --bursts                start hundreds of calls at a time, which fills batches, queues and caches
   --nodes 5               number of nodes (default: chosen by the seed)
@@ -38,6 +39,7 @@ const values = parseCommandLine(HELP, {
     etcd: { type: 'boolean', default: false },
     slow: { type: 'boolean', default: false },
     unequal: { type: 'boolean', default: false },
+    zones: { type: 'boolean', default: false },
     idle: { type: 'boolean', default: false },
     bursts: { type: 'boolean', default: false },
     workers: { type: 'string' },
@@ -72,6 +74,7 @@ const choice = {
   isAboutEtcd: values.etcd,
   isSlow: values.slow,
   isUnequal: values.unequal,
+  hasZones: values.zones,
   isIdle: values.idle,
   hasBursts: values.bursts,
 }
@@ -84,6 +87,7 @@ function repeat({ seed, isNondeterministic }: SeedResult): string {
     values.etcd ? '--etcd' : '',
     values.slow ? '--slow' : '',
     values.unequal ? '--unequal' : '',
+    values.zones ? '--zones' : '',
     values.idle ? '--idle' : '',
     values.bursts ? '--bursts' : '',
     isNondeterministic ? '--check-determinism' : '--trace',
@@ -194,7 +198,7 @@ function summarise(totals: Totals, from: number, seconds: number): void {
     const count = totals.situations[name as Situation] ?? 0
     stdout.write(`${String(count).padStart(10)}  ${name.padEnd(24)}${what}\n`)
   }
-  if (!values.slow && !values.unequal) return
+  if (!values.slow && !values.unequal && !values.zones) return
   stdout.write('\nThe longest times, in simulated milliseconds:\n')
   for (const [name, what] of Object.entries(MEASURES)) {
     const worst = totals.worst[name as Measure]

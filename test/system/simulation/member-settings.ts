@@ -48,7 +48,7 @@ type Identity = Pick<NodeOptions, 'self' | 'members' | 'joined' | 'seedAddresses
 
 /** Every other member keeps more of its log. `foundedVersion`: undefined for the older release. */
 export function nodeOptions(
-  { node, upgrade, members }: Swarm,
+  { node, upgrade, members, leaderRanks }: Swarm,
   index: number,
   identity: Identity,
   foundedVersion: number | undefined,
@@ -62,6 +62,7 @@ export function nodeOptions(
     clusterId: '00000000000000aa',
     url: `http://${identity.self.name}`,
     version: '0.0.0',
+    leaderRank: leaderRanks?.[index],
     heartbeatMs,
     electionTimeoutMs,
     membership: { stableMs, lostMs },

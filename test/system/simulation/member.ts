@@ -209,10 +209,11 @@ export class Member {
   }
 
   #connect(host: Host, start: Pick<PeerHello, 'boot' | 'incarnation' | 'start'>): SimulatedTransport {
-    const { network, observer } = this.#parts
+    const { network, observer, swarm } = this.#parts
     const { id, name, peer } = this.info
     const identity = { id, name, ...start, url: `http://${name}`, version: '0.0.0' }
-    const newer = { clusterVersionMax: CLUSTER_VERSION_MAX, foundedVersion: this.#foundedVersion, peer }
+    const leaderRank = swarm.leaderRanks?.[this.index]
+    const newer = { clusterVersionMax: CLUSTER_VERSION_MAX, foundedVersion: this.#foundedVersion, peer, leaderRank }
     const hello = this.hasOldRelease ? olderHello(identity) : { ...identity, ...newer }
     if (!this.hasOldRelease) observer.oracle.versions.onWarned(name)
     const transport = network.transport(host, hello, peer)

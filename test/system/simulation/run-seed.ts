@@ -22,6 +22,7 @@ import { SlowRun } from './slow/scenario.ts'
 import { slowScenario } from './slow/slowness.ts'
 import { UnequalRun, unequalScenario } from './slow/unequal-scenario.ts'
 import type { WorstTimes } from './slow/worst-times.ts'
+import { ZoneRun, zoneScenario } from './slow/zone-scenario.ts'
 import { drawSwarm, NEVER, type Swarm, type SwarmChoice } from './swarm.ts'
 import { TTL_MS_MAX, WAIT_MS_MAX } from './command-mix.ts'
 import { ElectionObserver } from './election-observers.ts'
@@ -90,6 +91,7 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
       await runEtcdClients(cluster, workload, nemesis, prng.fork('etcd clients'))
     } else if (options.isSlow === true) await new SlowRun(cluster, workload, nemesis, prng.fork('slow run')).run()
     else if (options.isUnequal === true) await new UnequalRun(cluster, workload, prng.fork('unequal run')).run()
+    else if (options.hasZones === true) await new ZoneRun(cluster, workload, prng.fork('zone run')).run()
     else if (options.isIdle === true) await runIdle(cluster, { workload, nemesis }, prng.fork('idle run'))
     else if (options.hasBursts === true) await new BurstRun(cluster, workload, nemesis, prng.fork('burst run')).run()
     else await runNativeClients(cluster, { workload, nemesis, operators }, prng)
@@ -121,6 +123,7 @@ function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
   if (choice.isAboutEtcd === true) return etcdScenario(drawn, prng.fork('etcd'), choice.nodes)
   if (choice.isSlow === true) return slowScenario(drawn, prng.fork('slow'), choice.nodes)
   if (choice.isUnequal === true) return unequalScenario(drawn, prng.fork('unequal'))
+  if (choice.hasZones === true) return zoneScenario(drawn, prng.fork('zones'))
   if (choice.isIdle === true) return idleScenario(drawn, choice.nodes)
   if (choice.hasBursts === true) return burstScenario(drawn, prng.fork('bursts'), choice.nodes)
   return choice.isAboutChanges === true ? membershipScenario(drawn, prng.fork('changes')) : drawn

@@ -150,6 +150,9 @@ export const SITUATIONS = {
   'thin-link': 'the links to a member carried less than the cluster wrote',
   'slow-apply': 'a member applied less than the cluster wrote',
   'partial-partition': 'a member lost its links to the leader and to some others for a long time',
+  'zone-failure': 'all members of a zone lost power',
+  'zone-flapping': 'the preferred zone was cut off again and again',
+  'zone-link-lost': 'the link between two zones was cut, while the leader was in a third',
   overload: 'all members applied less than the cluster wrote',
 } as const
 

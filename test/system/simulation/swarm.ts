@@ -13,6 +13,8 @@ export interface Swarm {
   readonly isRoughStart: boolean
   /** Slowness that never ends. Only with `--slow`. */
   readonly slowness?: Slowness
+  /** By member index. Only with `--zones`. */
+  readonly leaderRanks?: readonly number[]
   readonly network: {
     readonly delayMsMin: number
     readonly delayMsMean: number
@@ -151,6 +153,8 @@ export interface SwarmChoice {
   readonly isSlow?: boolean | undefined
   /** Members are far apart, and some of them fall behind. */
   readonly isUnequal?: boolean | undefined
+  /** Members are in three zones, which fail in several ways. */
+  readonly hasZones?: boolean | undefined
   /** A long lease and no clients, so that the nodes save the cluster time. */
   readonly isIdle?: boolean | undefined
   /** Clients start hundreds of calls without waiting for responses. */

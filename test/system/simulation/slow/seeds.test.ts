@@ -14,6 +14,10 @@ it.each(rotating(seedsOr(4)))('members that fall behind are not taken for health
   expectPassed(await runSeed(seed, { isUnequal: true }), '--unequal ')
 })
 
+it.each(rotating(seedsOr(4)))('the leader returns to its zone only when that is safe: seed %i', async (seed) => {
+  expectPassed(await runSeed(seed, { hasZones: true }), '--zones ')
+})
+
 it('a cluster bootstraps with the slowest disks, before its links lose messages', async () => {
   const result = await runSeed(176, { isSlow: true })
   const { slowness, network } = result.swarm
