@@ -24,3 +24,23 @@ test('current messages start with the same bytes, so that 0.1.0 can read them', 
   const answer = encodeChallenge(decodeChallenge(challenge))
   expect(answer.subarray(0, challenge.length).equals(challenge)).toBe(true)
 })
+
+test.each([
+  [{ zone: 'eu-west-1a', leaderRank: 0 }],
+  [{ zone: 'z'.repeat(64), leaderRank: undefined }],
+  [{ zone: undefined, leaderRank: 100 }],
+  [{ zone: undefined, leaderRank: undefined }],
+])('%j follows the bytes of 0.1.0, and is read back', (fields) => {
+  const [oldHello, oldChallenge] = [decodeHello(hello), decodeChallenge(challenge)]
+  const ours = encodeHello({ ...oldHello, caller: { ...oldHello.caller, ...fields } })
+  expect(ours.subarray(0, hello.length).equals(hello)).toBe(true)
+  expect(decodeHello(ours).caller).toMatchObject(fields)
+  const response = encodeChallenge({ ...oldChallenge, callee: { ...oldChallenge.callee, ...fields } })
+  expect(decodeChallenge(response).callee).toMatchObject(fields)
+})
+
+test('an invalid zone is ignored, and the other fields are still read', () => {
+  const old = decodeHello(hello)
+  const caller = { ...old.caller, zone: 'two words', peer: '10.0.0.1:7701' }
+  expect(decodeHello(encodeHello({ ...old, caller })).caller).toMatchObject({ zone: undefined, peer: caller.peer })
+})

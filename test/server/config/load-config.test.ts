@@ -381,3 +381,32 @@ it('a non-loopback HTTP port causes one warning', () => {
     expect.stringMatching(/^--listen 0\.0\.0\.0:7700 is not a loopback address: unless accounts are enforced/),
   ])
 })
+
+describe('zones', () => {
+  it.each(['b,a', 'b, a', ' b , a ', 'b,a,', '"b, a"'])('reads the list %j in its order', (list) => {
+    const { config, warnings } = load({ zone: 'eu-west-1a' }, { QUORATE_LEADER_ZONES: list })
+    expect([config.zone, config.leaderZones, warnings]).toEqual(['eu-west-1a', ['b', 'a'], []])
+  })
+
+  it('treats empty variables as unset', () => {
+    const { config, warnings } = load({}, { QUORATE_ZONE: '', QUORATE_LEADER_ZONES: '' })
+    expect([config.zone, config.leaderZones, warnings]).toEqual([undefined, undefined, []])
+  })
+
+  it('starts with a warning if it has a list but no zone', () => {
+    const { warnings } = load({}, { QUORATE_ZONE: '', QUORATE_LEADER_ZONES: 'a' })
+    expect(warnings).toEqual([expect.stringContaining('--leader-zones is set, but --zone is not')])
+  })
+
+  it.each([
+    ['zone', 'a,b'],
+    ['zone', '<ZONE>'],
+    ['zone', 'z'.repeat(65)],
+    ['leader-zones', 'a b'],
+    ['leader-zones', 'a,,b'],
+    ['leader-zones', ','],
+    ['leader-zones', Array.from({ length: 17 }, (_, at) => `z${at}`).join()],
+  ])('rejects --%s %j', (name, value) => {
+    expect(problems(() => load({ [name]: value }))).toEqual([expect.stringContaining(`--${name} must be 1 to 64`)])
+  })
+})

@@ -1,5 +1,5 @@
-// Detects members whose settings for security and backups differ. These are notes, because members differ during a
-// rollout. A member that does not report a setting is left out of its comparison.
+// Detects members whose settings for security, backups and leadership differ. These are notes, because members differ
+// during a rollout. A member that does not report a setting is left out of its comparison.
 import { memberDiagnosticsOf, note, type DoctorCheck } from '../check.ts'
 
 const IMPACTS: Readonly<Record<string, string>> = {
@@ -7,6 +7,7 @@ const IMPACTS: Readonly<Record<string, string>> = {
   'tls-client-ca': 'some members accept clients that others reject',
   'jwt-issuers-file': 'some members accept JWTs that others reject, or map them to other accounts',
   'audit-file': 'a member without it writes no audit trail',
+  'leader-zones': 'each member ranks itself by its own list, so the leader may stay in a zone that you do not prefer',
   'backup-to': 'the destination of the backups depends on which members are running',
   'backup-key-file': 'any member may write the backups, and encrypts them only with its own key, if it has one',
 }
