@@ -3,11 +3,13 @@
 import * as fc from 'fast-check'
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { StoreStatus } from '../../src/api/json/stores.ts'
+import { zoneRisk, withZones } from '../../src/api/zones.ts'
 import { stores as checkStores } from '../../src/cli/doctor/checks/stores.ts'
 import { MetricSamples } from '../../src/cli/doctor/samples.ts'
 import { planBalance } from '../../src/cli/stores/balance.ts'
 import { unauthenticated } from '../../src/node/errors.ts'
 import { json, ok, problem, ScriptedCluster, type Step } from '../support/scripted-node.ts'
+import { inZones } from '../support/zones.ts'
 import { run } from './data-harness.ts'
 
 const store = (name: string, machines: readonly string[], facts: Partial<StoreStatus> = {}): StoreStatus => ({
@@ -56,6 +58,33 @@ describe('planBalance', () => {
         expect(planBalance(listOf())).toEqual([])
       }),
     )
+  })
+
+  test('never makes a safe store unsafe, whatever the zones', () => {
+    const names = machines(7).map(({ name }) => name)
+    const placement = fc
+      .constantFrom(1, 3, 5)
+      .chain((size) => fc.shuffledSubarray(names, { minLength: size, maxLength: size }))
+    fc.assert(
+      fc.property(fc.stringMatching(/^[abcd?]{7}$/), fc.array(placement, { maxLength: 8 }), (zones, placements) => {
+        const all = inZones(zones, { available: true })
+        const isSafe = (on) => zoneRisk(withZones(on, all)).isSafe
+        const after = placements.map((on) => [...on])
+        const stores = placements.map((on, at) => store(`s${at}`, on))
+        for (const { store: name, from, to } of planBalance({ machines: all, stores })) {
+          const on = after[Number(name.slice(1))]!
+          const wasSafe = isSafe(on)
+          on[on.indexOf(from)] = to
+          expect(isSafe(on) || !wasSafe).toBe(true)
+        }
+      }),
+    )
+  })
+
+  test('moves stores within a zone, and leaves them on the only machine of another', () => {
+    const stores = ['a', 'b'].map((name) => store(name, ['n1', 'n3', 'n5']))
+    const plan = planBalance({ machines: inZones('aabbc', { available: true }), stores })
+    expect(plan.map(({ from, to }) => `${from} ${to}`)).toEqual(['n1 n2', 'n3 n4'])
   })
 
   test('separates shards first, and otherwise moves the smallest store', () => {

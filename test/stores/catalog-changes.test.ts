@@ -4,6 +4,7 @@ import { encodeCatalog, STORE_LIMITS } from '../../src/api/stores.ts'
 import * as changes from '../../src/server/catalog/catalog-changes.ts'
 import { rejectionOf } from '../../src/stores/pending-restore.ts'
 import { mayRelayTo, shiftUrl } from '../../src/server/catalog/ports.ts'
+import { inZones } from '../support/zones.ts'
 import { OWNER, storeRow, viewOf } from './rows.ts'
 
 const INHERITED = { owner: 'b'.repeat(16) }
@@ -28,6 +29,42 @@ test('placement spreads both the stores and their leaders', () => {
       expect(rows.filter(({ machines }) => machines[0] === name)).toHaveLength(2)
     }
   }
+})
+
+test('placement takes three zones, and spreads the stores within each', () => {
+  const members = inZones('aabbc?')
+  const rows = []
+  while (rows.length < 4)
+    rows.push({
+      machines: changes.leastLoaded(
+        members.map(({ name }) => name),
+        rows,
+        3,
+        members,
+      ),
+    })
+  expect(rows.map(({ machines }) => machines.toSorted().join())).toEqual([
+    'n1,n3,n5',
+    'n2,n4,n5',
+    'n1,n3,n5',
+    'n2,n4,n5',
+  ])
+})
+
+test.each([
+  ['the replacement, in the same zone', 'abccc', 'n4'],
+  ['another machine, if the replacement would be the second in its zone', 'abcac', 'n5'],
+  ['another machine, if the zone of the replacement is unknown', 'abc?c', 'n5'],
+  ['a safe machine, although the zone of the lost one is unknown', 'ab?ac', 'n5'],
+  ['the replacement, if no machine is safe', 'abcab', 'n4'],
+])('a store of a lost machine moves to %s', (_, zones, to) => {
+  const rows = changes.planReplacement(viewOf(storeRow(1)), 'n3', 'n4', ['n1', 'n2', 'n4', 'n5'], inZones(zones))
+  expect(summary(rows)).toEqual([`1 running n1,n2,${to}`])
+})
+
+test('a store that the replacement already hosts moves to a machine in a free zone', () => {
+  const rows = changes.planReplacement(viewOf(storeRow(1)), 'n3', 'n2', ['n1', 'n2', 'n4', 'n5'], inZones('abcac'))
+  expect(summary(rows)).toEqual(['1 running n1,n2,n5'])
 })
 
 test('a repeated move changes nothing, and an impossible one is rejected', () => {

@@ -21,7 +21,12 @@ function open(changes = {}, row = ROW) {
   const main = {
     local: viewOf(row),
     machines: MEMBERS,
-    node: { identity: () => ({}), authMode: () => 'enforce', cluster: async () => ({ members: MEMBERS }) },
+    node: {
+      links: () => MEMBERS,
+      identity: () => ({}),
+      authMode: () => 'enforce',
+      cluster: async () => ({ members: MEMBERS }),
+    },
     read: async () => main.local,
     ask: async (call) =>
       new Map(MEMBERS.filter(({ name }) => changes[name] !== null).map(({ name }) => [name, responses[call](name)])),

@@ -43,7 +43,10 @@ const shardsLocation = object({
 export const StoreAnswer = either<ShardsLocation, StoreLocation>(shardsLocation, storeLocation)
 
 export interface CreateStoreOptions {
-  /** One, three or five machines. Defaults to the three reachable machines with the fewest stores. */
+  /**
+   * One, three or five machines. Defaults to the three reachable machines with the fewest stores, in different zones if
+   * possible.
+   */
   readonly on?: readonly string[] | undefined
   /**
    * The store's client port, or that of the first shard. Defaults to the lowest free port that no store has used
@@ -135,6 +138,8 @@ const machineStatus = object({
   name: text,
   /** False if the machine did not respond, or if it is an embedded node, which hosts no stores. */
   available: flag,
+  /** The machine's last known `--zone`. Absent if it has none, or if it is unknown. */
+  zone: optional(text),
 })
 
 export interface StoreList extends Infer<typeof StoresAnswer> {}

@@ -5,6 +5,7 @@ import { QuorateError } from '../../api/errors.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type * as json from '../../api/json/stores.ts'
 import { isLive, machineOfMember, MAIN_STORE, STORE_LIMITS, type StoreRow } from '../../api/stores.ts'
+import { withZones } from '../../api/zones.ts'
 import type { NodeFacade } from '../../node/facade.ts'
 import { formatAddress, type Address } from '../config/addresses.ts'
 import type { StoreService } from '../http/store-service.ts'
@@ -60,7 +61,9 @@ export class StoreAdmin implements StoreService {
     return {
       self: { name: MAIN_STORE, offset: 0 },
       current: isCurrent,
-      machines: this.#machineNames.map((name) => ({ name, available: reports.has(name) })),
+      machines: withZones(this.#machineNames, this.#main.node.links()).map(({ name, zone }) =>
+        Object.assign({ name, available: reports.has(name) }, zone !== undefined && { zone }),
+      ),
       stores: observeStores(view, reports).map((observed) => statusOf(observed, reports, this.#machineNames, port)),
       ...(stopping.length > 0 && { stopping }),
     }
@@ -223,7 +226,7 @@ export class StoreAdmin implements StoreService {
     if (request.action !== 'replace' || request.by === request.names[0]) return response
     await this.#update(node, timeoutMs, async (view) => {
       const available = [...(await this.#main.ask('addresses', [])).keys()]
-      return changes.planReplacement(view, request.names[0], request.by, available)
+      return changes.planReplacement(view, request.names[0], request.by, available, this.#main.node.links())
     })
     return response
   }

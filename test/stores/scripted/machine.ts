@@ -215,6 +215,7 @@ export class Machine {
     catalog: () => this.applied,
     identity: () => IDENTITY,
     members: () => this.members,
+    links: () => this.members,
     authMode: () => this.authMode,
     readiness: () => ({ ok: true }),
     nodeInfo: () => ({ name: 'n1', leaderName: 'n1', clusterVersion: CLUSTER_VERSION_MAX }),
