@@ -1,6 +1,7 @@
 // Tests the output and exit codes of `quorate member` against a node with scripted membership.
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { json, problem, reset, ScriptedCluster, type Step } from '../support/scripted-node.ts'
+import { inZones } from '../support/zones.ts'
 import { run, type Run, type RunOptions } from './data-harness.ts'
 
 let cluster: ScriptedCluster
@@ -399,5 +400,73 @@ describe('--wait', () => {
       onStderr: (text) => text.includes('waiting for n4 to join') && stop[0]!(),
     })
     expect(await running).toMatchObject({ exitCode: 130 })
+  })
+})
+
+const zoned = (zones: string, changes = {}) =>
+  inZones(zones).map(({ name, zone }) => member(name, { zone, ...changes[name] }))
+
+describe('with zones', () => {
+  const STANDBY = { kind: 'learner', role: 'learner', standby: true }
+
+  test.each([
+    ['aabbc', 'the voters survive the loss of any one zone'],
+    ['aaa', 'the loss of zone a would stop the voters'],
+    ['aabb', 'the loss of zone a or b would stop the voters'],
+    ['ab?', 'the loss of a zone may stop the voters, because no zone is known for n3'],
+    ['aa?', 'the loss of zone a would stop the voters; no zone is known for n3'],
+    ['abcd?', 'the voters survive the loss of any one zone; no zone is known for n5'],
+  ])('member list judges %s', async (zones, verdict) => {
+    cluster.script(viewOf(zoned(zones)))
+    const [, line, , head, first] = String((await quorate(['list'])).stdout).split('\n')
+    expect([line, head, first]).toEqual([
+      verdict,
+      expect.stringMatching(/^NAME +ZONE +ROLE/),
+      expect.stringMatching(/^n1 +a +leader/),
+    ])
+  })
+
+  test('a standby does not count as a voter', async () => {
+    cluster.script(viewOf(zoned('aabc', { n4: STANDBY })))
+    expect(String((await quorate(['list'])).stdout)).toContain('the loss of zone a would stop the voters\n')
+  })
+
+  test('a removal warns only if the remaining voters are unsafe', async () => {
+    cluster.script(viewOf(zoned('aabbc')), done(3, 1))
+    expect((await quorate(['remove', 'n1', 'n3'])).stderr).toBe('')
+    cluster.script(viewOf(zoned('aabbc')), done(3, 1))
+    const { stderr, exitCode } = await quorate(['remove', 'n4', 'n5', '--json'])
+    expect([exitCode, JSON.parse(stderr).warning]).toEqual([0, expect.stringContaining('zone a would stop main')])
+  })
+
+  test('a change succeeds even if the members cannot be read afterwards', async () => {
+    cluster.script(viewOf(zoned('aabbc')), done(4, 1), problem('PERMISSION_DENIED'))
+    expect(await quorate(['demote', 'n5'])).toMatchObject({ exitCode: 0, stderr: '' })
+  })
+
+  test('the command for a new member has a placeholder for its zone', async () => {
+    cluster.script(viewOf(zoned('abc')))
+    const { stdout, stderr } = await quorate(['add', 'n4'])
+    expect([String(stdout), stderr]).toEqual([
+      expect.stringMatching(/--zone ['"]<ZONE>/),
+      expect.stringContaining('replace <ZONE> with the zone of n4'),
+    ])
+  })
+
+  test('a replacement is expected in the zone of the lost member', async () => {
+    const view = viewOf(zoned('abc', { n3: LOST }))
+    cluster.script(view, done(3, 0), view, problem('CONFLICT'))
+    const { stdout, stderr } = await quorate(['replace', 'n3'])
+    expect(String(stdout)).toContain('--zone c')
+    expect(stderr).not.toContain('warning')
+  })
+
+  test('a replacement by a standby in the wrong zone causes a warning', async () => {
+    const view = viewOf(zoned('abca', { n3: LOST, n4: STANDBY }))
+    cluster.script(view, done(3, 0), view, problem('CONFLICT'))
+    expect(await quorate(['replace', 'n3', '--by', 'n4'])).toMatchObject({
+      exitCode: 0,
+      stderr: expect.stringContaining('warning: the loss of zone a would stop main'),
+    })
   })
 })

@@ -1,4 +1,5 @@
 // Builds the `quorate serve` command line for a new member from the addresses of the existing members.
+import { hasZones } from '../../api/zones.ts'
 import type { ClusterStatus, MemberStatus } from '../../client/index.ts'
 import { isLoopback, parseAddress, type Address } from '../../server/config/addresses.ts'
 import { shellQuote } from '../../platform/shell.ts'
@@ -8,6 +9,8 @@ import { isHttps, type MemberSecurity } from './member-security.ts'
 
 /** Placeholder for the address of the new machine if --host is not given. */
 export const UNKNOWN_HOST = 'HOST'
+/** Placeholder for the zone of the new machine. It is not a valid name, so that it cannot become a zone by mistake. */
+export const UNKNOWN_ZONE = '<ZONE>'
 
 export interface NewMember {
   readonly name: string
@@ -23,6 +26,8 @@ export interface JoinCommand {
   readonly isLocal: boolean
   /** True if the TLS flags could not be taken from the members. */
   readonly assumesTls: boolean
+  /** The value of `--zone`. Undefined if the members have no zones. */
+  readonly zone: string | undefined
 }
 
 export const commandText = (words: readonly string[]): string => words.map(shellQuote).join(' ')
@@ -39,6 +44,7 @@ export function joinCommand(
       `${host} cannot reach the members, because they use loopback addresses; omit --host to add a member on this machine`,
     )
   const listen = isLocal ? localAddresses(others, lost) : addressesOn(host ?? UNKNOWN_HOST, others)
+  const zone = hasZones(cluster.members) ? (lost?.zone ?? UNKNOWN_ZONE) : undefined
   const words = [
     'quorate',
     'serve',
@@ -52,12 +58,15 @@ export function joinCommand(
     listen.peer,
     '--join',
     others.map(({ peer }) => peer).join(','),
+    ...(zone === undefined ? [] : ['--zone', zone]),
+    ...(security.leaderZones === undefined ? [] : ['--leader-zones', security.leaderZones]),
     ...(security.hasCertificate ? tlsFlags(security, isLocal ? './data/tls' : '/etc/quorate/tls') : []),
     ...(security.acceptsJwts ? ['--jwt-issuers-file', `${isLocal ? '.' : '/etc/quorate'}/jwt-issuers.json`] : []),
     ...(others.some(({ url }) => isHttps(url)) ? ['--advertise', `https://${listen.http}`] : []),
   ]
   return {
     isLocal,
+    zone,
     assumesTls: security.hasCertificate && security.isAssumed,
     words: isLocal ? words : [...words, '--peer-secret-file', '/etc/quorate/peer-secret'],
   }

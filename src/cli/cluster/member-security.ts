@@ -1,4 +1,5 @@
-// Finds the settings with which a new member is at least as strict as every existing one, and accepts the same logins.
+// Finds the settings with which a new member is at least as strict as every existing one, accepts the same logins, and
+// prefers the same leaders.
 import { ClientError, type ClusterStatus } from '../../client/index.ts'
 import { readDiagnostics } from '../shared/read-route.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -10,6 +11,8 @@ export interface MemberSecurity {
   readonly hasClientCa: boolean
   readonly logsInByCertificate: boolean
   readonly acceptsJwts: boolean
+  /** The `--leader-zones` of a member that has any. */
+  readonly leaderZones: string | undefined
   /** A running member did not report its settings, so it counts as requiring what this command's connection has. */
   readonly isAssumed: boolean
 }
@@ -36,6 +39,7 @@ export async function memberSecurity(
     hasClientCa: isSet('tls-client-ca') || (isAssumed && options.cert !== undefined),
     logsInByCertificate: isSet('tls-client-account'),
     acceptsJwts: isSet('jwt-issuers-file'),
+    leaderZones: members.map(({ settings }) => settings['leader-zones'] ?? 'none').find((list) => list !== 'none'),
     isAssumed,
   }
 }

@@ -1,17 +1,26 @@
 // `quorate member add` and `replace`: print the command that starts the new member, and optionally wait until it has
 // joined.
 import { MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
+import { hasZones } from '../../api/zones.ts'
 import type { ClusterStatus, MemberStatus, StoreStatus } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { commandText, joinCommand, UNKNOWN_HOST, type JoinCommand, type NewMember } from './join-command.ts'
+import {
+  commandText,
+  joinCommand,
+  UNKNOWN_HOST,
+  UNKNOWN_ZONE,
+  type JoinCommand,
+  type NewMember,
+} from './join-command.ts'
 import { memberSecurity } from './member-security.ts'
 import { toleranceText, transferNote } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
-import { isPlaced, waitForStores } from '../stores/store-health.ts'
+import { isPlaced, storesOrError, waitForStores } from '../stores/store-health.ts'
 import { recorded } from '../shared/outcome.ts'
+import { warnOfStores, warnOfVoters } from './zone-warnings.ts'
 
 export interface NewMemberOptions extends CommonOptions {
   readonly host?: string
@@ -45,7 +54,9 @@ export const add = (io: DataIo, name: string, options: NewMemberOptions): Promis
       )
       await print(context, command, { name, host }, options)
     }
-    return options.wait === true ? waitFor(context, { name, lostId: undefined }, options) : EXIT.ok
+    if (options.wait === true)
+      await warnOfVoters(io, options, await waitFor(context, { name, lostId: undefined }, options))
+    return EXIT.ok
   })
 
 /** The replacement is a new node or a running standby. */
@@ -68,11 +79,29 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
     if (!isRunning) await print(context, command, { name, host }, options)
     else if (options.json === true) await writeJson(io, { name, command: null })
     else await write(io.stderr, `${name} is already a member, and takes over once it has caught up\n`)
-    if (options.wait !== true) return EXIT.ok
-    await waitFor(context, { name, lostId: lost?.id }, options)
-    await waitForItsStores(context, lostName, name, options)
+    let members = afterReplacement(cluster.members, lost, name)
+    if (options.wait === true) {
+      members = await waitFor(context, { name, lostId: lost?.id }, options)
+      await waitForItsStores(context, lostName, name, options)
+    }
+    await warnOfVoters(io, options, members)
+    const stores = hasZones(members) ? await storesOrError(context) : []
+    const hosted = stores instanceof Error ? [] : stores.filter(({ machines }) => machines.includes(name))
+    await warnOfStores(io, options, hosted, members)
     return EXIT.ok
   })
+
+/** Predicts the members. A replacement that has not joined yet is expected in the zone that its command names. */
+function afterReplacement(
+  members: readonly MemberStatus[],
+  lost: MemberStatus | undefined,
+  name: string,
+): readonly MemberStatus[] {
+  if (lost === undefined) return members
+  const others = members.filter((member) => member !== lost)
+  const successor = others.find((member) => member.name === name) ?? { ...lost, name }
+  return [...others.filter((member) => member !== successor), { ...successor, kind: lost.kind }]
+}
 
 /** Waits until the stores of the lost machine are healthy. Those that `name` already hosts move to a third machine. */
 async function waitForItsStores(
@@ -99,7 +128,7 @@ const notApplied = (code: string, message: string): CommandFailure => new Comman
 /** Writes the command to stdout and the instructions to stderr. */
 async function print(
   { io }: CommandContext,
-  { words, isLocal, assumesTls }: JoinCommand,
+  { words, isLocal, assumesTls, zone }: JoinCommand,
   { name, host }: Pick<NewMember, 'name' | 'host'>,
   { json }: CommonOptions,
 ): Promise<void> {
@@ -109,6 +138,9 @@ async function print(
   }
   if (assumesTls)
     await write(io.stderr, 'note: not all members reported their TLS settings, so compare them with the flags below\n')
+  if (zone === UNKNOWN_ZONE) await write(io.stderr, `note: replace ${zone} with the zone of ${name}\n`)
+  else if (zone !== undefined)
+    await write(io.stderr, `note: change --zone unless ${name} is in the zone of the lost member\n`)
   const instruction = isLocal
     ? `Start ${name} with an empty data directory, adding any other options that the members have:`
     : `Start ${name} on its machine, with an empty data directory and the peer secret and options of the other members` +
@@ -123,8 +155,12 @@ interface ExpectedMember {
   readonly lostId: string | undefined
 }
 
-/** Waits until the member is a voter or a standby. */
-async function waitFor(context: CommandContext, expected: ExpectedMember, { json }: CommonOptions): Promise<number> {
+/** Waits until the member is a voter or a standby, and returns all members. */
+async function waitFor(
+  context: CommandContext,
+  expected: ExpectedMember,
+  { json }: CommonOptions,
+): Promise<readonly MemberStatus[]> {
   const { client, io, signal } = context
   const { name, lostId } = expected
   const { cluster, member } = await waitWithProgress(context, json, async (progress) => {
@@ -151,7 +187,7 @@ async function waitFor(context: CommandContext, expected: ExpectedMember, { json
   })
   if (json === true) await writeJson(io, { member, tolerance: cluster.tolerance })
   else await write(io.stdout, `${outcome(cluster, member)}\n`)
-  return EXIT.ok
+  return cluster.members
 }
 
 const find = ({ members }: ClusterStatus, { name, lostId }: ExpectedMember): MemberStatus | undefined =>

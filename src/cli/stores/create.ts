@@ -5,6 +5,7 @@ import { ClientError, type CreatedStore, type StoreLocation } from '../../client
 import { withPortOffset } from '../../client/connection/endpoint-address.ts'
 import type { ExpectedStore } from '../../client/connection/store-tracking.ts'
 import { deliverToken, tokenPathOf } from '../auth/token-output.ts'
+import { membersOrNone, warnOfNewStores } from '../cluster/zone-warnings.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { splitNames, type CommonOptions } from '../shared/data-options.ts'
 import { EXIT } from '../shared/output.ts'
@@ -45,6 +46,7 @@ async function run(context: CommandContext, name: string, options: CreateStoreCo
   const report = created.token !== null && path === undefined ? io.stderr : io.stdout
   const own = stores.filter(({ id }) => locationsOf(created).some((location) => location.id === id))
   if (json !== true) await write(report, placementText(own, options))
+  await warnOfNewStores(io, options, own, await membersOrNone(context))
   await waitForPorts(context, locationsOf(created), options)
   return exitCode
 }

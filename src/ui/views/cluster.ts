@@ -115,7 +115,7 @@ const lagOf = ({ lagEntries, role }: MemberStatus): string => {
 }
 
 function Member({ member, cluster, own }: MemberProps) {
-  const { name, url, version, peer } = member
+  const { name, url, version, peer, zone } = member
   const { health: state, text } = stateOf(member, cluster.tolerance !== null)
   const role = roleOf(member)
   // The catalog decides the members of a store, and would revert changes made here.
@@ -139,6 +139,11 @@ function Member({ member, cluster, own }: MemberProps) {
       }
       <p>${text}</p>
       <dl>
+        ${
+          cluster.members.some((other) => other.zone !== undefined) &&
+          html`<dt>Zone</dt>
+            <dd>${zone ?? 'unknown'}</dd>`
+        }
         <dt>Lag</dt>
         <dd>${lagOf(member)}</dd>
         <dt>Version</dt>
