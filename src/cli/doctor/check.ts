@@ -2,6 +2,7 @@
 // lists them. Checks are pure functions; doctor.ts queries the nodes.
 import type { CallerIdentity } from '../../api/json/callers.ts'
 import type { Diagnostics, MemberDiagnostics } from '../../api/json/diagnostics.ts'
+import type { MachineStatus } from '../../api/json/stores.ts'
 import type { ClusterStatus, NodeStatus, StoreStatus } from '../../client/index.ts'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../lib/duration.ts'
 import type { Validity } from '../../tls/validity.ts'
@@ -36,9 +37,16 @@ export interface MissingSection {
   readonly reason: string
 }
 
-/** The stores, and whether `main` enforces accounts, or the reason why they could not be listed. */
+/**
+ * The stores, whether `main` enforces accounts, and the machines if they have zones. Otherwise the reason why the
+ * stores could not be listed.
+ */
 export type CatalogReport =
-  | { readonly stores: readonly StoreStatus[]; readonly isEnforced: boolean }
+  | {
+      readonly stores: readonly StoreStatus[]
+      readonly isEnforced: boolean
+      readonly machines?: readonly MachineStatus[]
+    }
   | { readonly failure: string }
 
 export interface Finding {

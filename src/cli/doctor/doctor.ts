@@ -1,6 +1,7 @@
 // `quorate doctor`: queries every node and reports each problem with its impact and its remedy.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { STORES_VERSION } from '../../api/cluster-version.ts'
+import { hasZones } from '../../api/zones.ts'
 import type { ServerIdentity } from '../../client/connection/discovery.ts'
 import { ClientError, type Client } from '../../client/index.ts'
 import { probeReadiness } from '../cluster/status-check.ts'
@@ -9,7 +10,7 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
 import { readDiagnostics } from '../shared/read-route.ts'
 import { openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
-import { storesOf } from '../stores/store-health.ts'
+import { listOrNone } from '../stores/store-health.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
 import { isSameEndpoint, type CatalogReport, type Finding, type NodeReport, type MissingSection } from './check.ts'
 import { ownCertificatesOf } from './own-certificates.ts'
@@ -35,11 +36,11 @@ export async function gatherCatalog(
   if (!reports.some(({ cluster }) => (cluster?.clusterVersion ?? 0) >= STORES_VERSION)) return undefined
   const { client, signal } = context
   try {
-    const stores = await storesOf(context)
+    const { stores, machines } = await listOrNone(context)
     if (stores.length === 0) return undefined
     // Reading the mode needs a majority of main. Its absence is a finding of its own, and must not hide the stores.
     const self = await client.auth.self({ signal }).catch((error: unknown) => void asClientError(error))
-    return { stores, isEnforced: self?.mode === 'enforce' }
+    return { stores, isEnforced: self?.mode === 'enforce', ...(hasZones(machines) && { machines }) }
   } catch (error) {
     return { failure: asClientError(error).message }
   }

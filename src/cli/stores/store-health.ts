@@ -13,14 +13,14 @@ export async function listOfMain({ client, signal }: CommandContext): Promise<St
 }
 
 /** Older releases and embedded nodes have no stores; the client reports them as CONFLICT. */
-async function listOrNone({
+export async function listOrNone({
   client,
   signal,
-}: CommandContext): Promise<Pick<StoreList, 'current' | 'stores' | 'stopping'>> {
+}: CommandContext): Promise<Pick<StoreList, 'current' | 'machines' | 'stores' | 'stopping'>> {
   try {
     return await client.stores.list({ signal })
   } catch (error) {
-    if (error instanceof ClientError && error.code === 'CONFLICT') return { current: true, stores: [] }
+    if (error instanceof ClientError && error.code === 'CONFLICT') return { current: true, machines: [], stores: [] }
     throw error
   }
 }
