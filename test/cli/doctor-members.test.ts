@@ -10,6 +10,7 @@ const USUAL = {
   backup: BACKUP,
   auditFile: '/a',
   allowedOrigins: ['https://a', 'https://b'],
+  leaderZones: ['a', 'b'],
   authorities: ['A', 'B'],
   keyId: 'abcd0123',
 }
@@ -21,7 +22,12 @@ function member(name, changes = {}) {
 }
 
 const collect = (...responses) =>
-  collectDiagnostics({ members: () => responses.map((_, id) => ({ id })), askMachine: async (id) => responses[id] })
+  collectDiagnostics({
+    members: () => responses.map((_, id) => ({ id })),
+    askMachine: async (id) => responses[id],
+    nodeInfo: () => ({ name: 'n1' }),
+    links: () => [{ name: 'n1' }, { name: 'n2', roundTripMs: 30.4 }],
+  })
 const compare = async (third) =>
   settings({ answering: [{}, { diagnostics: { members: await collect(member('n1'), member('n2'), third) } }] })
 
@@ -36,6 +42,8 @@ describe('settings', () => {
     ['audit-file', { auditFile: undefined }],
     ['allowed-origins', { allowedOrigins: undefined }],
     ['trusted-proxies', { trustedProxies: [{ address: '10.0.0.0', bits: 8 }] }],
+    ['leader-zones', { leaderZones: ['b', 'a'] }],
+    ['leader-zones', { leaderZones: undefined }],
     ['backup-to', { backup: undefined }],
     ['backup-to', { backup: { ...BACKUP, to: 's3://bucket' } }],
     ['backup-key-file', { keyId: undefined }],
@@ -73,4 +81,9 @@ describe('settings', () => {
     for (const response of [null, { clusterId: 'a', members: [] }]) expect(await compare(response)).toEqual([])
     expect(await compare(Promise.reject(new Error('not connected')))).toEqual([])
   })
+})
+
+it('the node that responds adds the round trips that it has measured', async () => {
+  const members = await collect(member('n1'), member('n2'))
+  expect(members.map(({ roundTripsMs }) => roundTripsMs)).toEqual([{ n2: 30 }, undefined])
 })

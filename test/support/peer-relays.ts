@@ -22,6 +22,8 @@ const PIECE_BYTES = 16_384
 export class PeerRelays {
   /** Must not be unset while data flows. */
   link: ThinLink | undefined
+  /** With `link`, the name of the only node whose connections are delayed. By default, all are. */
+  distant: string | undefined
   /** When each node's link will have sent all queued data. */
   readonly #idleAtMs = new Map<string | undefined, number>()
   /** The name of the node whose peer traffic is dropped silently, in both directions. */
@@ -59,7 +61,7 @@ export class PeerRelays {
     })
     const forward = (from: Socket, to: Socket): void => {
       this.#sockets.add(from.setNoDelay())
-      const send = this.#sender(from, to)
+      const send = this.#sender(from, to, () => [undefined, callerName, calleeName].includes(this.distant))
       from.on('data', (bytes: Buffer) => {
         const { partitioned } = this
         if (partitioned === undefined || (partitioned !== calleeName && partitioned !== callerName))
@@ -76,7 +78,7 @@ export class PeerRelays {
   }
 
   /** Returns a function that passes data through the link of the node that sent it. */
-  #sender(from: Socket, to: Socket): (bytes: Buffer, name: string | undefined) => void {
+  #sender(from: Socket, to: Socket, isDelayed: () => boolean): (bytes: Buffer, name: string | undefined) => void {
     const pieces: Buffer[] = []
     return (bytes, name) => {
       const { link } = this
@@ -90,7 +92,7 @@ export class PeerRelays {
         pieces.push(bytes.subarray(at, at + PIECE_BYTES))
         queuedMs += pieces.at(-1)!.length / link.bytesPerMs
         // Timers may fire out of order, so each one writes the oldest piece.
-        setTimeout(() => to.write(pieces.shift()!), queuedMs + link.delayMs)
+        setTimeout(() => to.write(pieces.shift()!), queuedMs + (isDelayed() ? link.delayMs : 0))
       }
       this.#idleAtMs.set(name, now + queuedMs)
       // Small messages fit into any TCP window. Pausing for each one would limit their rate.

@@ -60,6 +60,8 @@ export const memberDiagnostics = object({
   failures: optional(list<FailureSeries>(failureSeries)),
   /** Those from its start, and the latest ones of the last 24 hours. */
   warnings: optional(list<MemberWarning>(memberWarning)),
+  /** The recent round-trip time to each connected member, by name. Only the node that responds reports it. */
+  roundTripsMs: optional(record(count)),
 })
 
 /** Removes the fields that need the admin permission: token IDs, client names, and the texts of errors and logs. */

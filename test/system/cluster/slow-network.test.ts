@@ -4,8 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
+import { run } from '../../cli/data-harness.ts'
 import { PeerRelays } from '../../support/peer-relays.ts'
-import { RealCluster } from '../../support/real-cluster.ts'
+import { RealCluster, until } from '../../support/real-cluster.ts'
 import { skipWithoutNamespaces } from '../../support/programs.ts'
 
 const NAMESPACES = '-rnm'
@@ -61,4 +62,23 @@ it('large values neither depose the leader nor fail on links of 10 Mbit/s with r
   for (const node of [leader, follower, leader])
     expect((await node.http('PUT', '/v1/kv/large?timeout=60s', randomBytes(1_400_000))).status).toBeLessThan(300)
   expect(await leader.status()).toMatchObject({ role: 'leader', term })
+})
+
+it('doctor names a distant leader, until its advice is followed', async () => {
+  const cluster = await RealCluster.create({ nodes: 3, flags: ['--election-timeout-ms', '3000'] })
+  const relays = await PeerRelays.insert(cluster)
+  onTestFinished(() => cluster.close().then(() => relays.close()))
+  Object.assign(relays, { distant: 'n1', link: { delayMs: 150, bytesPerMs: 100_000, queueMs: 100 } })
+  await cluster.whole()
+  const quorate = (...args) => run([...args, '--endpoints', cluster.urls.join(), '--timeout', '30s'])
+  const finding = async () =>
+    JSON.parse((await quorate('doctor', '--json')).stdout).find(({ what }) => what.includes('is far from'))
+  const transferTo = (name) =>
+    until(`${name} leads`, async () => (await quorate('transfer-leader', name)).exitCode === 0)
+
+  await transferTo('n1')
+  const { what, remedy } = await until('doctor names the leader', finding)
+  expect(what).toBe('the leader n1 is far from the other voters')
+  await transferTo(/transfer-leader (n[23])/.exec(remedy)[1])
+  expect(await finding()).toBeUndefined()
 })

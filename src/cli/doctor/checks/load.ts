@@ -7,7 +7,8 @@ export const load: DoctorCheck = ({ answering }) => answering.flatMap(loadOf)
 const EVENT_LOOP_DELAY_SECONDS_MAX = 0.05
 const CACHE_BYTES_MAX = SETTINGS_SCHEMA.properties['cache-size'].maximum
 
-const delayOf = ({ samples }: NodeReport): number => samples?.mean('quorate_event_loop_delay_seconds') ?? 0
+/** The mean delay of the node's event loop, in seconds. */
+export const delayOf = ({ samples }: NodeReport): number => samples?.mean('quorate_event_loop_delay_seconds') ?? 0
 
 /** A node times its syncs on its event loop, so a lack of CPU time looks like a slow disk. The reverse is not true. */
 export function withLoadCaveat(node: NodeReport | undefined, slowDisk: Finding): Finding {
