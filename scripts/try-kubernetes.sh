@@ -57,6 +57,12 @@ rolled_out() { k rollout status "statefulset/$1" --timeout ${limit}s >"$work/las
 healthy() { await "quorate doctor succeeds in $1" quorate "$1" doctor; }
 voters() { [[ $(quorate quorate-0 member list) == *"$1 voters"* ]]; }
 store_healthy() { [[ $(quorate "$1" store list --json) == *'"health":"healthy"'* ]]; }
+zones_match() {
+  local labels reported
+  labels=$(k get pods --selector "app=$1" --output 'jsonpath={.items[*].metadata.labels.topology\.kubernetes\.io/zone}')
+  reported=$(quorate "$1-0" member list | awk -v pod="^$1-" '$1 ~ pod { print $2 }' | xargs)
+  [[ -n $labels && $reported == "$labels" ]]
+}
 secret_of() { k get secret "$@" --output 'jsonpath={..data}'; }
 no_pods() { [[ -z $(k get pods --selector "app=$1" --output name) ]]; }
 restrict() { kubectl label namespace "$namespace" --overwrite "pod-security.kubernetes.io/enforce=$1" >"$work/last"; }
@@ -147,7 +153,8 @@ tls: { existingSecret: secure-quorate-tls, clientCertificates: true }
 accounts: { enabled: true }
 backup: { existingClaim: backups, keySecret: backup-key }
 networkPolicy: { enabled: true }
-settings: { history-revisions: 2000000 }
+settings: { history-revisions: 2000000, leader-zones: 'trial-a, trial-b' }
+zones: { enabled: true }
 # The backup volume can be mounted on only one machine.
 affinity:
   podAffinity:
@@ -160,6 +167,12 @@ END
   healthy secure-quorate-1
   ! k exec secure-quorate-0 -- env QUORATE_TOKEN_FILE= quorate get greeting 2>"$work/last" || fail "a read needed no token"
   await "a backup is intact" quorate secure-quorate-2 backup verify /backups --key-file /backup-key/backup-key
+
+  step "giving the pods the label of a zone, which Kubernetes sets itself only from 1.35"
+  echo 'podLabels: { topology.kubernetes.io/zone: trial-a }' >>"$work/secure.yaml"
+  release upgrade secure --values "$work/secure.yaml" || fail "the upgrade"
+  rolled_out secure-quorate
+  await "every member reports the zone of its pod" zones_match secure-quorate
 
   step "upgrading the release, which must keep its secrets and its initial members"
   local before

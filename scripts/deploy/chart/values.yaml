@@ -129,6 +129,10 @@ priorityClassName: ''
 spread:
   topologyKeys: [kubernetes.io/hostname, topology.kubernetes.io/zone]
   whenUnsatisfiable: ScheduleAnyway
+zones:
+  # Takes each node's zone from its pod's label topology.kubernetes.io/zone, which Kubernetes sets from version 1.35.
+  # A zone in settings or extraEnv takes precedence.
+  enabled: false
 
 # Added to every pod.
 podAnnotations: {}

@@ -17,7 +17,7 @@ const EVERYTHING = [
   'image.pullSecrets={pull},nodeSelector.disk=ssd,tolerations[0].key=a,priorityClassName=high,podAnnotations.a=b',
   'extraEnv[0].name=A,extraVolumes[0].name=v,extraVolumeMounts[0].name=v,service.annotations.a=b',
   'serviceAccount.create=true,serviceAccount.annotations.role=r,podLabels.team=a,extraContainers[0].name=proxy',
-  'settings.listen=0.0.0.0:7700,settings.peer-listen=0.0.0.0:7701',
+  'settings.listen=0.0.0.0:7700,settings.peer-listen=0.0.0.0:7701,zones.enabled=true',
 ].join(',')
 
 function run(program, args, env = process.env) {
@@ -77,6 +77,20 @@ it('sets only variables that Quorate knows', (context) => {
   const known = new Set([...SETTING_NAMES, 'peer-secret', ...ofCli].map(variableOf))
   expect(variables.length).toBeGreaterThan(15)
   expect(variables.filter((variable) => !known.has(variable))).toEqual([])
+})
+
+const FROM_LABEL = { valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
+
+it.for([
+  ['replicas=3', []],
+  ['zones=null', []],
+  ['zones.enabled=true', [FROM_LABEL]],
+  ['zones.enabled=true,extraEnv[0].name=A,settings.leader-zones=a', [FROM_LABEL]],
+  ['zones.enabled=true,settings.zone=a', [{ value: 'a' }]],
+  ['zones.enabled=true,extraEnv[0].name=QUORATE_ZONE,extraEnv[0].value=b,extraEnv[1].name=A', [{ value: 'b' }]],
+])('sets the zone at most once with %s', ([values, expected], context) => {
+  const { env } = render(context, values).StatefulSet.spec.template.spec.containers[0]
+  expect(env.filter(({ name }) => name === 'QUORATE_ZONE')).toMatchObject(expected)
 })
 
 it('passes large numbers to the node as digits', (context) => {

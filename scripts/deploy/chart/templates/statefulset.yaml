@@ -124,6 +124,15 @@ spec:
             - name: QUORATE_BACKUP_KEY_FILE
               value: /backup-key/backup-key
             {{- end }}
+            {{- $hasZone := hasKey (.Values.settings | default dict) "zone" }}
+            {{- range .Values.extraEnv }}{{ $hasZone = or $hasZone (eq (toString .name) "QUORATE_ZONE") }}{{ end }}
+            {{- if and (.Values.zones).enabled (not $hasZone) }}
+            # Empty if the pod lacks the label. The node then has no zone.
+            - name: QUORATE_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
             {{- range $setting, $value := .Values.settings }}
             - name: QUORATE_{{ $setting | upper | replace "-" "_" }}
               value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
