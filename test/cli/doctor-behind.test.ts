@@ -4,6 +4,7 @@ import { members } from '../../src/cli/doctor/checks/members.ts'
 import { diagnose } from '../../src/cli/doctor/findings.ts'
 
 const member = (name, facts) => ({ name, kind: 'voter', reachable: true, url: null, version: '1.0.0', ...facts })
+const settings = (name) => ({ name, faults: [], expiringTokens: [], settings: { tls: name } })
 const clusterWith = (facts) => ({
   tolerance: 0,
   difference: null,
@@ -33,7 +34,6 @@ it.each([
   [{ behind: true }, /^first wait until all voters are up and have caught up/],
   [{ reachable: false }, /^first bring back the failed voters/],
 ])('advice to restart a node has a caution while a voter has %j', (facts, caution) => {
-  const settings = (name) => ({ name, faults: [], expiringTokens: [], settings: { tls: name } })
   const status = { name: 'n1', leader: { name: 'n1' } }
   const node = {
     endpoint: 'http://n1',

@@ -16,11 +16,11 @@ async function start(options = {}) {
   return { leader: cluster.leader, far: cluster.followers[0], other: cluster.followers[1] }
 }
 
+const commitIndex = () => Math.max(...[...cluster.nodes.values()].map((node) => node.status().commitIndex))
 const leading = () => [...cluster.nodes].find(([, node]) => node.status().role === 'leader')?.[0]
 
 /** Writes ten times a second. Resolves with the longest time without a commit. */
 async function write(ms, isDone = () => false) {
-  const commitIndex = () => Math.max(...[...cluster.nodes.values()].map((node) => node.status().commitIndex))
   let [pauseMs, longestMs] = [0, 0]
   for (let at = 0; at < ms && !isDone(); at += 100) {
     const before = commitIndex()

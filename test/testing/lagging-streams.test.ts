@@ -10,7 +10,7 @@ const REQUIRED = { 'quorate-require-leader': 'true' }
 async function world() {
   const cluster = await testCluster({ nodes: 1, seed: 1, realTime: false })
   const { transport } = memoryPorts(cluster.endpoints, {})!
-  const { nodeInfo } = QuorateNode.prototype
+  const nodeInfo = Reflect.get(QuorateNode.prototype, 'nodeInfo')
   const state = { isLagging: false }
   const spy = vi.spyOn(QuorateNode.prototype, 'nodeInfo').mockImplementation(function () {
     return { ...nodeInfo.call(this), ...state }

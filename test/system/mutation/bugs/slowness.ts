@@ -91,4 +91,18 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
     suites: [SLOW_SEEDS],
     narrowedTo: 'members that fall behind',
   },
+  {
+    id: 'N13',
+    what: 'a leader hands over to a zone that cannot reach another one',
+    patches: [src('node/cluster/preferred-leader.ts', 'voter === id || reached.includes(voter)', 'true')],
+    suites: [SLOW_SEEDS],
+    narrowedTo: 'returns to its zone',
+  },
+  {
+    id: 'N14',
+    what: 'a leader hands over to a zone that keeps failing',
+    patches: [src('node/cluster/preferred-leader.ts', 'const FIT_MS = 30_000', 'const FIT_MS = 1_000')],
+    suites: [SLOW_SEEDS],
+    narrowedTo: 'returns to its zone',
+  },
 ]

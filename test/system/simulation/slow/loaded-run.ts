@@ -14,6 +14,8 @@ const RECOVER_WITHIN_MS = 90_000
 const ELECTION_MS = 15_000
 const LOOK_EVERY_MS = 100
 
+const appliedBy = ({ node }: Member): number => node!.status().appliedIndex
+
 export abstract class LoadedRun {
   readonly cluster: SimulatedCluster
   readonly #workload: Workload
@@ -152,7 +154,6 @@ export abstract class LoadedRun {
   }
 
   get #healthiestFollower(): Member {
-    const appliedBy = ({ node }: Member): number => node!.status().appliedIndex
     return this.followers.reduce((best, other) => (appliedBy(other) > appliedBy(best) ? other : best))
   }
 

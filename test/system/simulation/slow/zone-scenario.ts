@@ -1,9 +1,10 @@
-// The scenario of `--zones`. Five members are in the zones a, a, b, b and c, with `--leader-zones a,b`. Each round moves
-// the leader out of zone a, and lets zones fail in one way. Once that ends, the leader must return without a failed write.
+// The scenario of `--zones`. Five members are in the zones a, a, b, b and c, with `--leader-zones a,b`. In each round,
+// zones fail in one way. Once that ends, the leader must return to zone a without a failed write.
 import type { Prng } from '../../../../src/lib/prng.ts'
 import type { Member } from '../member.ts'
 import type { Swarm } from '../swarm.ts'
 import { LoadedRun } from './loaded-run.ts'
+import type { SlowMachine } from './slowness.ts'
 import { unequalScenario } from './unequal-scenario.ts'
 
 const ZONES = { a: [0, 1], b: [2, 3], c: [4] } as const
@@ -17,14 +18,16 @@ const FAULT_MS = 70_000
 /** In two rounds, the better voter of a zone loses leadership at most three times. */
 const RETURN_WITHIN_MS = 270_000
 
+/** A member whose disk is reported as slow is never preferred. */
+const withFasterDisk = (machine: SlowMachine): SlowMachine => ({
+  ...machine,
+  syncMsMin: machine.syncMsMin >> 3,
+  syncMsMax: machine.syncMsMax >> 3,
+})
+
 export function zoneScenario(swarm: Swarm, prng: Prng): Swarm {
   const { slowness, ...rest } = unequalScenario(swarm, prng)
-  // A member whose disk is reported as slow is never preferred.
-  const machines = slowness!.machines.map((machine) => ({
-    ...machine,
-    syncMsMin: machine.syncMsMin >> 3,
-    syncMsMax: machine.syncMsMax >> 3,
-  }))
+  const machines = slowness!.machines.map(withFasterDisk)
   return { ...rest, slowness: { ...slowness!, machines }, leaderRanks: [0, 0, 1, 1, 100] }
 }
 
