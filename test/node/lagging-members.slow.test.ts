@@ -99,6 +99,21 @@ describe('the failure tolerance', () => {
     expect(await transfer(leader, far)).toEqual({ result: expect.stringContaining('needs a snapshot'), pauseMs: 0 })
   })
 
+  it('omits a voter that lags as soon as it has responded to a new leader', async () => {
+    const { leader, far, other } = await start()
+    const driver = cluster.node(far).$driver
+    const receive = driver.onMessage.bind(driver)
+    // As on a thin link, empty appends arrive and entries do not.
+    vi.spyOn(driver, 'onMessage').mockImplementation((message) => {
+      if (message.from === cluster.idOf(leader) ? message.type !== 'append-entries' : !message.entries?.length)
+        receive(message)
+    })
+    await write(STALL_MS + 1_000)
+    await transfer(leader, other)
+    await cluster.advance(300)
+    expect(await view()).toEqual([0, [far]])
+  })
+
   it('counts every voter that a new leader has heard from', async () => {
     const { leader, far, other } = await start()
     delayAppends(other, 2_000)
@@ -111,7 +126,7 @@ describe('the failure tolerance', () => {
 
 describe.each(['leader', 'other'])('a transfer that is requested through the %s node', (through) => {
   it.each([
-    ['lacks entries', (name) => delayAppends(name, 600)],
+    ['lags by more than the', (name) => delayAppends(name, 600)],
     ['has not applied recent entries', slowApply],
     ['is unreachable', (name) => cluster.isolate(name)],
   ])('blocks no write if its target %s', async (reason, fault) => {
@@ -150,7 +165,7 @@ it('a new leader does not hand over to a member that lagged before', async () =>
   delayAppends(far, 6_000)
   await write(7_000)
   await transfer(leader, other)
-  expect(await transfer(other, far)).toEqual({ result: expect.stringContaining('is behind'), pauseMs: 0 })
+  expect(await transfer(other, far)).toEqual({ result: expect.stringContaining('lags by'), pauseMs: 0 })
 })
 
 it('a waiting transfer can be retried if another one overtakes it', async () => {

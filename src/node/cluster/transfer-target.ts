@@ -7,7 +7,7 @@ import { isObject } from '../../lib/objects.ts'
 import { sleep } from '../../lib/timers.ts'
 import type { NodeId } from '../../raft/index.ts'
 import { SWEEP_MS } from '../driver/node-driver.ts'
-import { LIMITS } from '../limits.ts'
+import { LIMITS, STALL_MS } from '../limits.ts'
 import type { PeerHealth } from '../members/peer-health.ts'
 import type { Clock, PeerTransport } from '../ports.ts'
 
@@ -19,7 +19,7 @@ const ROUND_TRIP_MS_MAX = 750
 export interface TransferTargetParts {
   readonly clock: Clock
   readonly transport: Pick<PeerTransport, 'control'>
-  readonly health: Pick<PeerHealth, 'isAlive' | 'needsSnapshot' | 'lagsBy'>
+  readonly health: Pick<PeerHealth, 'isAlive' | 'needsSnapshot' | 'isBehind' | 'lagsBy'>
   /** Whether this node keeps its own state current. */
   readonly isProgressing: () => boolean
 }
@@ -66,8 +66,10 @@ function obstacleOf(parts: TransferTargetParts, target: NodeId, report: TargetRe
   const { health } = parts
   if (!health.isAlive(target)) return 'is unreachable'
   if (health.needsSnapshot(target)) return 'is behind: it needs a snapshot'
+  if (health.isBehind(target)) return `is behind: it lags by more than ${STALL_MS / 1_000} s`
   if (report === undefined) return 'responds too slowly'
   const { usualMs, isProgressing } = report
-  if (health.lagsBy(target, usualMs)) return `is behind: it lacks entries that were committed over ${usualMs} ms ago`
-  return !isProgressing && parts.isProgressing() ? 'is behind: it has not applied recent entries' : undefined
+  if (health.lagsBy(target, usualMs))
+    return `has not caught up: it lags by more than the ${usualMs} ms that its link and disk need`
+  return !isProgressing && parts.isProgressing() ? 'has not caught up: it has not applied recent entries' : undefined
 }

@@ -136,8 +136,8 @@ export class MembershipManager {
   /** Called periodically, also when this node is not the leader. */
   sweep(): void {
     const { raft, roster, clusterVersion, appliedIndex } = this.#parts
-    if (!raft.isLeader) return this.#abandon()
     this.#health.observe()
+    if (!raft.isLeader) return this.#abandon()
     this.#watchPending()
     // The latest configuration must be applied before the next one is derived from it.
     if (clusterVersion() >= MEMBERSHIP_VERSION && raft.configurationIndex <= appliedIndex()) {

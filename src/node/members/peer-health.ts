@@ -10,11 +10,16 @@ interface Observed {
   sinceMs: number
 }
 
-/** The end of the leader's log, and its commit index, at one time. */
+/** A sample of a log index. */
 interface Mark {
   readonly atMs: number
   readonly index: LogIndex
-  readonly commitIndex: LogIndex
+}
+
+/** Drops the marks that are not needed to look back as far as `oldestMs`. */
+function addMark(marks: Mark[], mark: Mark, oldestMs: number): void {
+  marks.push(mark)
+  while (marks.length > 1 && marks[1]!.atMs <= oldestMs) marks.shift()
 }
 
 export interface HealthLimits {
@@ -32,8 +37,10 @@ export class PeerHealth {
   readonly #storing = new Map<NodeId, BacklogTimer>()
   #peers = new Map<NodeId, PeerStatus>()
   #term: Term = 0
-  /** Oldest first. They cover the longest lag that is tolerated. */
+  /** Samples of the last log index, oldest first. They cover the longest time that `lagEntries` tolerates. */
   #marks: Mark[] = []
+  /** Samples of the commit index. A follower keeps them too, so that it knows each member's lag when it is elected. */
+  readonly #commits: Mark[] = []
 
   constructor(raft: RaftNode, clock: Clock, limits: HealthLimits) {
     this.#raft = raft
@@ -41,10 +48,12 @@ export class PeerHealth {
     this.#limits = limits
   }
 
-  /** Call periodically while this node is the leader. */
+  /** Call periodically. Except for `observe`, this class is valid only on the leader. */
   observe(): void {
-    const { term, lastIndex, commitIndex } = this.#raft
+    const { term, lastIndex, commitIndex, isLeader } = this.#raft
     const now = this.#clock.now()
+    addMark(this.#commits, { atMs: now, index: commitIndex }, now - STALL_MS)
+    if (!isLeader) return
     const { timeoutMs } = this
     if (term !== this.#term) {
       this.#term = term
@@ -52,9 +61,7 @@ export class PeerHealth {
       this.#storing.clear()
       this.#marks = []
     }
-    this.#marks.push({ atMs: now, index: lastIndex, commitIndex })
-    const oldestMs = now - Math.max(timeoutMs + USUAL_BACKLOG_MS_MAX, STALL_MS)
-    while (this.#marks.length > 1 && this.#marks[1]!.atMs <= oldestMs) this.#marks.shift()
+    addMark(this.#marks, { atMs: now, index: lastIndex }, now - timeoutMs - USUAL_BACKLOG_MS_MAX)
     this.#peers = new Map(this.#raft.status().peers.map((peer) => [peer.id, peer]))
     for (const [id, { silentTicks }] of this.#peers) {
       const isAlive = silentTicks * this.#limits.tickMs <= timeoutMs
@@ -116,7 +123,8 @@ export class PeerHealth {
   lagEntries(id: NodeId): number {
     if (id === this.#raft.id) return 0
     if (this.#peers.get(id)?.isStateless === true) return this.#raft.lastIndex
-    const mark = this.#markAt(this.#clock.now() - this.storeTimeoutMs(id)) ?? this.#marks[0]
+    const dueMs = this.#clock.now() - this.storeTimeoutMs(id)
+    const mark = this.#marks.findLast(({ atMs }) => atMs <= dueMs) ?? this.#marks[0]
     return Math.max(0, (mark?.index ?? this.#raft.lastIndex) - this.matchIndex(id))
   }
 
@@ -126,24 +134,24 @@ export class PeerHealth {
   }
 
   /**
-   * Whether the member lacks an entry that was committed `ms` before the last observation, or before this leadership.
-   * Entries that are not committed do not count, because a load that slows all members leaves none of them behind.
+   * Whether the member is not known to have all that was committed `ms` before the last observation. Entries that are
+   * not committed do not count, because a load that slows all members leaves none of them behind.
    */
   lagsBy(id: NodeId, ms: number): boolean {
-    const mark = this.#markBefore(ms) ?? this.#marks[0]
-    return this.matchIndex(id) < (mark ?? this.#raft).commitIndex
+    return this.matchIndex(id) < (this.#committedBefore(ms) ?? this.#commits[0]?.index ?? this.#raft.commitIndex)
   }
 
-  /** Whether the member could not stand in for a failed voter. A new leader has not seen a long lag yet. */
+  /** Whether the member could not stand in for a failed voter. */
   isBehind(id: NodeId): boolean {
-    return this.needsSnapshot(id) || (this.#markBefore(STALL_MS) !== undefined && this.lagsBy(id, STALL_MS))
+    const peer = this.#peers.get(id)
+    // A new leader has no acknowledgement yet, but a member that lags has rejected its first append.
+    const isUnknown = peer?.matchIndex === 0 && this.aliveMs(id) < STALL_MS
+    const storedMax = isUnknown ? peer.nextIndex - 1 : (peer?.matchIndex ?? Infinity)
+    return this.needsSnapshot(id) || storedMax < (this.#committedBefore(STALL_MS) ?? 0)
   }
 
-  #markBefore(ms: number): Mark | undefined {
-    return this.#markAt((this.#marks.at(-1)?.atMs ?? 0) - ms)
-  }
-
-  #markAt(timeMs: number): Mark | undefined {
-    return this.#marks.findLast(({ atMs }) => atMs <= timeMs)
+  #committedBefore(ms: number): LogIndex | undefined {
+    const dueMs = (this.#commits.at(-1)?.atMs ?? 0) - ms
+    return this.#commits.findLast(({ atMs }) => atMs <= dueMs)?.index
   }
 }

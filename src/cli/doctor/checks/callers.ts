@@ -48,6 +48,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   PERMISSION_DENIED: 'if the account should have this permission, check its roles with quorate auth list',
   UNAUTHENTICATED: 'give that client a valid token, create any account that its JWT lacks, or stop it',
   SESSION_EXPIRED: 'solve any other problem first, because it may keep that client from opening a session',
+  TOO_STALE: 'its node is behind; solve that, and give that client the addresses of other nodes',
   TIMEOUT: 'that client waits for a revision that does not exist; restart it if the store was restored or re-created',
   LEASE_NOT_FOUND: 'if its leases expire, look for a blocked event loop or a pause in that process, or raise their TTL',
 }

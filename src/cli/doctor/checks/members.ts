@@ -23,9 +23,9 @@ export const members: DoctorCheck = ({ cluster, store, answering }) => {
     findings.push(
       problem(
         `${name} is behind, so it cannot stand in for another voter`,
-        impactOf(tolerance),
+        `${snapshotBytes === undefined ? 'it needs a snapshot, or lags by more than 8 s' : 'it is receiving a snapshot'}; ${impactOf(tolerance)}`,
         snapshotBytes === undefined
-          ? 'if it does not catch up, check its disk, and the bandwidth and packet loss of its link to the leader'
+          ? 'if it does not catch up, check the speed and free space of its disk, and the bandwidth and packet loss of its link to the leader'
           : 'wait until it has received its snapshot; for the progress: quorate member list',
       ),
     )
