@@ -70,7 +70,7 @@ test.each(Object.keys(KINDS))('a %s whose reads never succeed does not block the
   await advance(world, 14_000)
   // The waiter behind a permit passes it over sooner.
   expect(isAcquired).toBe(kind === 'permit')
-  await advance(world, 35_000)
+  await advance(world, 19_000)
   expect(isAcquired).toBe(true)
   abort.abort()
   expect(await world.settle(blind)).toMatch(/^ABORTED/)

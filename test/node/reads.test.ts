@@ -288,6 +288,7 @@ describe('the read path', () => {
     ['was last current before that', 50, true, undefined],
     ['has never been current', 0, false, undefined],
   ])('a revision is known not to exist only as follows: the node %s', (_, ageMs, isConfirmed, reason) => {
+    fixture.advance(1_000)
     fixture.probe()
     if (isConfirmed) fixture.reads.onConfirmed([{ id: fixture.asked[0], index: 0 }])
     fixture.advance(ageMs)
