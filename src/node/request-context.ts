@@ -317,7 +317,7 @@ export class RequestContext implements facade.NodeWithValues {
       // A watch that starts at the current revision waits for a read index anyway. A watch from a given revision starts
       // from the local state, so check that this state is not too stale.
       const isStale = rejection === undefined && request.fromRevision !== undefined && this.#client.isEnforced
-      if (isStale && !this.#services.watches.isLastResort) this.#confirm('stale', required, request.timeoutMs, begin)
+      if (isStale) this.#confirm('stale', required, request.timeoutMs, begin)
       else begin(rejection)
     })
     return handleWithCleanup(leave, () => handle)

@@ -296,7 +296,9 @@ describe('leadership', () => {
     FAULTS.state(follower)
     await changesUnderLoad(leader, STALL_MS + 1_000)
     const term = termOf(leader)
-    await cluster.settled(cluster.node(leader).transferLeadership(follower))
+    await expect(cluster.settled(cluster.node(leader).transferLeadership(follower))).rejects.toThrow('not caught up')
+    // An election can still choose it.
+    cluster.node(leader).$driver.raft.transferLeadership(cluster.idOf(follower))
     await cluster.until(() => [leader, other].includes(cluster.leader) && termOf(leader) === term + 2, 1_000)
   })
 

@@ -1,5 +1,5 @@
 // Permission changes while requests are in progress, on whole nodes in memory.
-import { beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { Reader } from '../support/watch-reader.ts'
@@ -173,6 +173,31 @@ describe('a revoked token', () => {
     expect(await watchPast()).toBe('events')
     await cluster.advance(11_000)
     expect(await watchPast()).toBe('TOO_STALE')
+  })
+
+  it('cannot resume a watch at a leader that is more than ten seconds behind', async () => {
+    const { leader, followers } = cluster
+    // All nodes apply at a third of the rate of the writes, so the leader stays.
+    for (const name of cluster.nodes.keys()) {
+      const store = cluster.states.get(name).current
+      let paidIndex = 0
+      vi.spyOn(store, 'room').mockImplementation(() => {
+        if (paidIndex === store.meta.index) return undefined
+        paidIndex = store.meta.index
+        return new Promise((resolve) => cluster.clock.after(300, resolve))
+      })
+    }
+    for (let at = 0; at < 200; at++) {
+      put(followers[0], 'other', 'x')
+      await cluster.advance(100)
+    }
+    const told = []
+    const note = (what) => told.push(what.code ?? 'data') > 0
+    const sink = { onInitial: note, onSync: note, onEvents: note, onProgress: note, onFailure: note }
+    const node = cluster.node(leader).nodeFor(credentials('shop'))
+    node.watch({ ...WATCH, fromRevision: 1, timeoutMs: 5_000 }, sink)
+    await cluster.until(() => told.length > 0)
+    expect([told[0], cluster.leader]).toEqual(['TOO_STALE', leader])
   })
 
   it('ends watches, observers and lock waiters', async () => {

@@ -101,7 +101,7 @@ export class WatchHub {
    * Whether watches may resume here although the state is too far behind for a read. Followers end their watches when
    * they lag, so if all nodes are slow, the leader has to take them.
    */
-  get isLastResort(): boolean {
+  get #isLastResort(): boolean {
     const { freshAtMs = -Infinity, isStale } = this.#reads
     return this.#port.isLeader && !isStale && this.#clock.now() - freshAtMs < LEADER_BEHIND_MS
   }
@@ -216,7 +216,7 @@ export class WatchHub {
         return hub.#port.canServe
       },
       get isLastResort() {
-        return hub.isLastResort
+        return hub.#isLastResort
       },
       get nowMs() {
         return hub.#nowMs
