@@ -87,6 +87,15 @@ describe('planBalance', () => {
     expect(plan.map(({ from, to }) => `${from} ${to}`)).toEqual(['n1 n2', 'n3 n4'])
   })
 
+  test('prefers a move that makes a store safe', () => {
+    const stores = [store('a', ['n1', 'n3', 'n5']), store('b', ['n2', 'n4', 'n5']), store('bad', ['n3', 'n4', 'n5'])]
+    const [first] = planBalance({
+      machines: inZones('aabbc', { available: true }),
+      stores: [...stores, store('c', ['n4'])],
+    })
+    expect(first).toEqual({ store: 'bad', from: 'n4', to: 'n1' })
+  })
+
   test('separates shards first, and otherwise moves the smallest store', () => {
     const small = store('small', ['n1'], { dbBytes: 1 })
     expect(moved(store('large', ['n1']), small)).toEqual(['small'])
