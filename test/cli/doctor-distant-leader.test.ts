@@ -76,3 +76,8 @@ const cutLink = ([, , n3, , n5]) => delete linksOf(n3).n5 && delete linksOf(n5).
 test('does not advise a voter that cannot reach another one', () => {
   expect(check([0, 150, 151, 210, 211], { change: cutLink })[0].remedy).toContain('transfer-leader n4')
 })
+
+test('does not advise a list that already prefers the best voter', () => {
+  const facts = { n1: { leaderRank: 100 }, n2: { zone: 'b', leaderRank: 0 } }
+  expect(check([0, 40, 41], { facts })[0].remedy).toMatch(/^--leader-zones hands over .* transfer-leader n2$/)
+})

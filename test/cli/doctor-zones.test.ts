@@ -1,6 +1,6 @@
 // What `doctor` says about the zones of the voters and stores, and which remedy it chooses.
 import { expect, test } from 'vitest'
-import { zones } from '../../src/cli/doctor/checks/zones.ts'
+import { misspeltZones, zones } from '../../src/cli/doctor/checks/zones.ts'
 import { inZones } from '../support/zones.ts'
 
 /** The members after the first `voters` are standbys. */
@@ -43,4 +43,17 @@ test('names the members without a zone, and what they put at risk', () => {
     { what: 'no zone is known for n3', why: 'the loss of a zone may stop main, orders' },
   ])
   expect(check('abc?', { voters: 3 })).toMatchObject([{ what: 'no zone is known for n4' }])
+})
+
+test.each([
+  ['abc', 'a,b', undefined, []],
+  ['abc', 'none', undefined, []],
+  ['abc', 'A,b,dd', undefined, ['--leader-zones lists A, dd, where there is no member']],
+  ['ab?', 'c', undefined, []],
+  ['abc', 'd', 'orders', []],
+  ['abBc', 'none', undefined, ['the zones B, b differ only in case']],
+])('notes misspelt zones in %s with the list %s', (layout, list, store, notes) => {
+  const answering = [{ diagnostics: { members: [{ settings: { 'leader-zones': list } }] } }]
+  const findings = misspeltZones({ answering, cluster: { members: inZones(layout) }, store })
+  expect(findings.map(({ what }) => what)).toEqual(notes)
 })

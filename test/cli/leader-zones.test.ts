@@ -16,6 +16,8 @@ test('a transfer to a worse zone is obeyed, with a note', async () => {
     return stderr
   }
   expect(await transfer('n1')).toBe('')
-  expect(await transfer('n2')).toMatch(/^note: --leader-zones will undo this transfer once n1 has/)
-  expect(await transfer('n3')).toMatch(/once n1 or n2 has/)
+  expect(await transfer('n2')).toMatch(
+    /^note: --leader-zones will undo this transfer once a preferred voter \(n1\) has/,
+  )
+  expect(await transfer('n3')).toMatch(/\(n1, n2\) has/)
 })

@@ -411,10 +411,10 @@ describe('with zones', () => {
 
   test.each([
     ['aabbc', 'the voters survive the loss of any one zone'],
-    ['aaa', 'the loss of zone a would stop the voters'],
-    ['aabb', 'the loss of zone a or b would stop the voters'],
-    ['ab?', 'the loss of a zone may stop the voters, because no zone is known for n3'],
-    ['aa?', 'the loss of zone a would stop the voters; no zone is known for n3'],
+    ['aaa', 'the loss of zone a would stop the cluster'],
+    ['aabb', 'the loss of zone a or b would stop the cluster'],
+    ['ab?', 'the loss of a zone may stop the cluster, because no zone is known for n3'],
+    ['aa?', 'the loss of zone a would stop the cluster; no zone is known for n3'],
     ['abcd?', 'the voters survive the loss of any one zone; no zone is known for n5'],
   ])('member list judges %s', async (zones, verdict) => {
     cluster.script(viewOf(zoned(zones)))
@@ -426,9 +426,14 @@ describe('with zones', () => {
     ])
   })
 
+  test.each([{ reachable: false }, { behind: true }])('member list qualifies its verdict for %j', async (fault) => {
+    cluster.script(viewOf(zoned('abc', { n3: fault })))
+    expect(String((await quorate(['list'])).stdout)).toContain('once all voters are healthy, they survive')
+  })
+
   test('a standby does not count as a voter', async () => {
     cluster.script(viewOf(zoned('aabc', { n4: STANDBY })))
-    expect(String((await quorate(['list'])).stdout)).toContain('the loss of zone a would stop the voters\n')
+    expect(String((await quorate(['list'])).stdout)).toContain('the loss of zone a would stop the cluster\n')
   })
 
   test('a removal warns only if the remaining voters are unsafe', async () => {

@@ -50,6 +50,6 @@ function undoNote(members: readonly MemberStatus[], to: string | undefined): str
   const rank = members.find(({ name, role }) => (to === undefined ? role === 'leader' : name === to))?.leaderRank ?? 0
   const better = members.filter(({ kind, leaderRank = rank }) => kind === 'voter' && leaderRank < rank)
   if (better.length === 0) return ''
-  const names = better.map(({ name }) => name).join(' or ')
-  return `note: --leader-zones will undo this transfer once ${names} has been healthy for at least 30 s\n`
+  const names = better.map(({ name }) => name).join(', ')
+  return `note: --leader-zones will undo this transfer once a preferred voter (${names}) has been healthy for 30 s, or longer if its last leadership was brief\n`
 }

@@ -28,8 +28,11 @@ export const riskText = (subject: string, { critical, unknown }: ZoneRisk): stri
     : `the loss of a zone may stop ${subject}, because ${unknownText(unknown)}`
 
 export function zoneSummary(members: readonly MemberStatus[]): string {
-  const risk = zoneRisk(votersOf(members))
-  const verdict = risk.isSafe ? 'the voters survive the loss of any one zone' : riskText('the voters', risk)
+  const voters = votersOf(members)
+  const risk = zoneRisk(voters)
+  const isWhole = voters.every(({ reachable, behind }) => reachable !== false && behind !== true)
+  const safe = `${isWhole ? 'the voters' : 'once all voters are healthy, they'} survive the loss of any one zone`
+  const verdict = risk.isSafe ? safe : riskText('the cluster', risk)
   const isNamed = (name: string): boolean => !risk.isSafe && risk.critical.length === 0 && risk.unknown.includes(name)
   const unknown = zoneRisk(members).unknown.filter((name) => !isNamed(name))
   return unknown.length === 0 ? verdict : `${verdict}; ${unknownText(unknown)}`
@@ -78,6 +81,6 @@ export async function warnOfNewStores(
   await warnOfMistake(
     io,
     options,
-    `${what}; to change that, name more machines with --on, or give the members a --zone`,
+    `${what}; a store created with more machines in --on tolerates more, and --zone on the members spreads new stores over zones`,
   )
 }

@@ -93,7 +93,7 @@ it('a member of 0.12.0 ignores the variables, and the others know their zones ev
   await cluster.startAll()
   await until('n1 leads', async () => (await quorate(cluster, 'transfer-leader', 'n1')).exitCode === 0)
   expect((await quorate(cluster, 'member', 'list')).stdout).toContain(
-    'may stop the voters, because no zone is known for n3',
+    'may stop the cluster, because no zone is known for n3',
   )
   expect((await quorate(cluster, 'member', 'add', 'n4')).stdout).toContain('--leader-zones a,b')
   await until('n3 leads', async () => (await quorate(cluster, 'transfer-leader', 'n3')).exitCode === 0)

@@ -28,7 +28,12 @@ export const distantLeader: DoctorCheck = ({ answering, cluster }) => {
     // A voter in a worse zone would hand the leadership back, and one with a broken link would isolate a member.
     .filter(({ leaderRank = 0 }) => leaderRank <= (leader.leaderRank ?? Infinity))
     .filter((one) => voters.every((other) => linkMs(one, other) < Infinity))
-    .map((one) => ({ name: one.name, zone: one.zone, ms: majorityMs((other) => linkMs(one, other)) }))
+    .map((one) => ({
+      name: one.name,
+      zone: one.zone,
+      rank: one.leaderRank,
+      ms: majorityMs((other) => linkMs(one, other)),
+    }))
     .sort((a, b) => a.ms - b.ms)
   if (best === undefined || idleMs === Infinity || idleMs < Math.max(EXCESS.factor * best.ms, best.ms + EXCESS.ms))
     return []
@@ -36,11 +41,15 @@ export const distantLeader: DoctorCheck = ({ answering, cluster }) => {
     best.zone === undefined
       ? 'give each member a --zone, and set --leader-zones'
       : `list ${best.zone} first in --leader-zones on all members`
+  const transfer = `quorate transfer-leader ${best.name}`
+  const isPreferred = (best.rank ?? Infinity) < (leader.leaderRank ?? 0)
   return [
     note(
       `the leader ${leader.name} is far from the other voters`,
       `it reaches a majority in ${majorityMs((voter) => linkMs(leader, voter))} ms, and ${best.name} would in ${best.ms} ms; every write and linearizable read waits for that`,
-      `unless the clients are near ${leader.name}, run quorate transfer-leader ${best.name}; to make that last, ${lasting}`,
+      isPreferred
+        ? `--leader-zones hands over once a preferred voter has been healthy for long enough; to do so now, run ${transfer}`
+        : `unless the clients are near ${leader.name}, run ${transfer}; to make that last, ${lasting}`,
     ),
   ]
 }
