@@ -81,3 +81,8 @@ test('does not advise a list that already prefers the best voter', () => {
   const facts = { n1: { leaderRank: 100 }, n2: { zone: 'b', leaderRank: 0 } }
   expect(check([0, 40, 41], { facts })[0].remedy).toMatch(/^--leader-zones hands over .* transfer-leader n2$/)
 })
+
+test('judges the member that leads, wherever it is in the list', () => {
+  const facts = { n1: { role: 'follower' }, n3: { role: 'leader' } }
+  expect(check([0, 1, 150], { facts })).toMatchObject([{ what: 'the leader n3 is far from the other voters' }])
+})

@@ -57,3 +57,7 @@ test.each([
   const findings = misspeltZones({ answering, cluster: { members: inZones(layout) }, store })
   expect(findings.map(({ what }) => what)).toEqual(notes)
 })
+
+test('lists the zone of each voter', () => {
+  expect(check('aa?').at(-1).why).toContain('n1 (a), n2 (a), n3 (unknown)')
+})

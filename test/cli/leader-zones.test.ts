@@ -9,13 +9,14 @@ test('a transfer to a worse zone is obeyed, with a note', async () => {
   for (const [at, node] of cluster.nodes.entries()) node.start(['--zone', 'abc'[at], '--leader-zones', 'a,b'])
   await cluster.whole()
   const quorate = (...args) => run([...args, '--endpoints', cluster.urls.join(), '--timeout', '60s'])
-  const transfer = async (to) => {
+  const transfer = async (...to) => {
     const { stderr } = await until('it succeeds', () =>
-      quorate('transfer-leader', to).then((one) => one.exitCode === 0 && one),
+      quorate('transfer-leader', ...to).then((one) => one.exitCode === 0 && one),
     )
     return stderr
   }
   expect(await transfer('n1')).toBe('')
+  expect(await transfer()).toMatch(/preferred voter \(n1\)/)
   expect(await transfer('n2')).toMatch(
     /^note: --leader-zones will undo this transfer once a preferred voter \(n1\) has/,
   )
