@@ -28,7 +28,15 @@ it('followers are preferred for backups in every new leadership', () => {
 it('the time for which a member has been unresponsive is reset', () => {
   const clock = new VirtualClock()
   const peers = [{ id: 'b', silentTicks: 1_000, matchIndex: 1 }]
-  const raft = { id: 'a', term: 1, lastIndex: 1, persistedIndex: 1, timeoutTicks: 30, status: () => ({ peers }) }
+  const raft = {
+    id: 'a',
+    isLeader: true,
+    term: 1,
+    lastIndex: 1,
+    persistedIndex: 1,
+    timeoutTicks: 30,
+    status: () => ({ peers }),
+  }
   const health = new PeerHealth(raft, clock, { tickMs: 10, electionTimeoutMs: 300 })
   health.observe()
   clock.advance(20_000)

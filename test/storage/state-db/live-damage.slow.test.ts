@@ -171,6 +171,22 @@ it('a stop that cannot save the records fails, and leaves the main database behi
   await current.close()
 })
 
+it('a stop leaves a copy alone that has replaced its directory', async () => {
+  const { fixture, state, where } = await open(0)
+  await writeBatches(state, 5)
+  await fs.rename(where, `${fixture.directory}/moved`)
+  await fs.cp(`${fixture.directory}/moved`, where, { recursive: true })
+  await state.close()
+  await expectIntact(fixture, state)
+})
+
+it('a stop succeeds if its directory is gone', async () => {
+  const { state, where } = await open(0)
+  await writeBatches(state, 5)
+  await fs.rm(where, { recursive: true })
+  await expect(state.close()).resolves.toBeUndefined()
+})
+
 it('a stop with intact logs succeeds although the disk rejects writes', async () => {
   const { fixture, state } = await open(0)
   await writeBatches(state, 5)

@@ -16,6 +16,7 @@ import {
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { isRecordKey } from '../format/keys.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
+import { DatabaseFiles } from './leveldb-files.ts'
 import { keepLogs, releaseLogs } from './leveldb-logs.ts'
 import { BEFORE_RECORDS, SliceCompactor } from './leveldb-slices.ts'
 import { checkOpenLogs } from './log-damage.ts'
@@ -75,11 +76,13 @@ class LevelDbEngine implements Engine {
   readonly #where: string
   readonly #onClose: (() => void) | undefined
   readonly #slices: SliceCompactor
+  readonly #files: DatabaseFiles
   #logBytes = 0
   #hasWritten = false
 
   constructor(db: Database, where: string, maxFileSize: number, onClose: (() => void) | undefined) {
     this.#db = db
+    this.#files = new DatabaseFiles(where)
     this.#slices = new SliceCompactor(db, maxFileSize)
     this.#onClose = onClose
     this.#where = where
@@ -161,6 +164,8 @@ class LevelDbEngine implements Engine {
   /** A flush could take seconds on a slow disk, so it is skipped unless the logs would lose batches. */
   async saveUnlogged(): Promise<void> {
     if (!this.#hasWritten || (await this.#hasIntactLogs())) return
+    // If the path now leads to a copy, a flush would delete the logs that the copy needs.
+    if (await this.#files.isDisplaced()) return
     await this.flushMemtable()
     // The binding does not report that a flush has failed.
     if (!(await this.#hasIntactLogs()))
