@@ -229,7 +229,7 @@ describe('the target of a low-space transfer', () => {
     const fixture = new Bench()
     const chosen = (...peers: RaftStatus['peers'][number][]): string | undefined => {
       fixture.peers = peers
-      return memberWithSpace(fixture)
+      return memberWithSpace(fixture, { hello: () => undefined })
     }
     expect(chosen(peer('2'), peer('3', { matchIndex: 12 }))).toBe('3')
     expect(chosen(peer('2', { isSpaceLow: true }), peer('3'))).toBe('3')

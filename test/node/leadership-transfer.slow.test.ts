@@ -91,6 +91,7 @@ it('a transfer has an unknown outcome if the leader steps down without knowing i
   const { leader, followers } = cluster
   cluster.latencyMs = 12
   const transfer = cluster.node(leader!).transferLeadership(followers[0])
+  await cluster.until(() => cluster.node(leader!).$driver.raft.isTransferring)
   cluster.isolate(leader!)
   await expect(cluster.settled(transfer)).rejects.toMatchObject({ code: 'CONFLICT', outcome: 'unknown' })
 })
