@@ -141,7 +141,7 @@ export class PeerHealth {
     return this.matchIndex(id) < (this.#committedBefore(ms) ?? this.#commits[0]?.index ?? this.#raft.commitIndex)
   }
 
-  /** Whether the member could not stand in for a failed voter. */
+  /** Whether the member needs a snapshot, or lacks entries that were committed `STALL_MS` ago. */
   isBehind(id: NodeId): boolean {
     const peer = this.#peers.get(id)
     // A new leader has no acknowledgement yet, but a member that lags has rejected its first append.

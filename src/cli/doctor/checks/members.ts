@@ -22,7 +22,7 @@ export const members: DoctorCheck = ({ cluster, store, answering }) => {
   for (const { name, snapshotBytes } of voters.filter(({ behind }) => behind === true))
     findings.push(
       problem(
-        `${name} is behind, so it cannot stand in for another voter`,
+        `${name} is behind, so it adds no failure tolerance`,
         `${snapshotBytes === undefined ? 'it needs a snapshot, or lags by more than 8 s' : 'it is receiving a snapshot'}; ${impactOf(tolerance)}`,
         snapshotBytes === undefined
           ? 'if it does not catch up, check the speed and free space of its disk, and the bandwidth and packet loss of its link to the leader'
