@@ -108,7 +108,7 @@ spec:
               app: quorate
       containers:
         - name: quorate
-          image: quorate:0.13.0
+          image: quorate:0.14.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
