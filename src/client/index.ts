@@ -44,6 +44,7 @@ export type {
   CallOptions,
   ClientOptions,
   CountOptions,
+  DeletedRange,
   DeleteOptions,
   DeleteRangeOptions,
   DiffOptions,

@@ -27,7 +27,7 @@ const VALUE = arg('1', 'text')
 const OPTIONAL_TEXT = arg(undefined, 'undefined', 'text')
 const FUNCTION = arg(() => {}, 'function')
 const NUMBER = arg(1, 'number')
-const AMOUNT = arg(1, 'number', 'bigint', 'undefined')
+const AMOUNT = arg(1, 'number', 'bigint')
 const JSON_VALUE = arg(1, 'null', 'number', 'fraction', 'text', 'boolean', 'object', 'array', 'date')
 const NAME = arg('n9', 'text')
 const NAMES = arg(['n9'])
@@ -36,7 +36,7 @@ const RANGE = options({ prefix: 'k' })
 const KEYS = options({ prefix: 'k' }, 'text')
 const OPERATOR = arg('=')
 
-/** The kinds of wrong values that an option accepts. Any option may be undefined, except where a client is strict. */
+/** The kinds of wrong values that an option accepts. Other tests cover those that are undefined. */
 export const VALID = {
   ...Object.fromEntries(
     Object.entries({
@@ -44,7 +44,7 @@ export const VALID = {
         'timeoutMs ttlMs waitMs graceMs rememberMs maxStaleMs minRevision revision ifRevision limit pageSize attempts inflightMax waitingMax port shards',
       text: 'name note owner key prefix from cursor separator contentType token tokenFile cacheFile by endpoints',
       boolean:
-        'ifAbsent ifExists prev sessions strict reverse keysOnly initial values dryRun batches ignoreUnknownKeys fallbackToDefaults waitForCluster followAdvertised',
+        'ifAbsent ifExists prev sessions strict all reverse keysOnly initial values dryRun batches ignoreUnknownKeys fallbackToDefaults waitForCluster followAdvertised',
       function: 'onProblem onProgress',
     }).flatMap(([kind, names]) => names.split(' ').map((name) => [name, [kind]])),
   ),
@@ -71,7 +71,7 @@ export const SUBJECTS = {
       delete: [KEY, OPTIONS],
       add: [KEY, AMOUNT, OPTIONS],
       append: [KEY, VALUE, OPTIONS],
-      list: [options({}, 'text', 'undefined'), OPTIONS],
+      list: [options({}, 'text'), OPTIONS],
       scan: [OPTIONS],
       page: [OPTIONS],
       // As a callback of `Array.map`, it receives an index.

@@ -12,7 +12,7 @@ let client
 const warned = vi.fn()
 beforeAll(async () => {
   cluster = await testCluster({ nodes: 1, seed: 1 })
-  client = cluster.client({ strict: true })
+  client = cluster.client()
   process.on('warning', warned)
 })
 afterAll(async () => {

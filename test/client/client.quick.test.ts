@@ -103,7 +103,7 @@ describe('put', () => {
     expect(cluster.requests.at(-1)!.headers['if-none-match']).toBe('*')
     await client.put('k', 'v', { ifExists: true, contentType: 'text/plain' })
     expect(cluster.requests.at(-1)!.headers).toMatchObject({ 'if-match': '*', 'content-type': 'text/plain' })
-    await client.put('k', 'v', { ifAbsent: false, ifRevision: undefined })
+    await client.put('k', 'v', { ifAbsent: false })
     expect(sent()).toBe('PUT /v1/kv/k?timeout')
     expect(cluster.requests.at(-1)!.headers).not.toHaveProperty('content-type')
   })

@@ -197,7 +197,7 @@ describe('range arguments', () => {
     const client = cluster.client()
     for (const key of ['a', 'p/1', 'p/2']) await client.put(key, '')
     expect(await keysOf(client.list({ prefix: 'p/' }, { limit: 1 }))).toEqual(['p/1'])
-    expect(await keysOf(client.list(undefined, { limit: 1 }))).toEqual(['a'])
+    expect(await keysOf(client.list({}, { limit: 1 }))).toEqual(['a'])
     expect(await keysOf(client.list({ prefix: 'p/' }, { prefix: undefined }))).toEqual(['p/1', 'p/2'])
     expect(() => client.list({}, { limt: 1 } as never)).toThrow('unknown option limt')
   })
@@ -230,17 +230,13 @@ describe('range arguments', () => {
     ['history', (client, keys) => collect(client.history(keys))],
     ['diff', (client, keys, since) => client.diff(keys, { since })],
     ['revert', (client, keys, to) => client.revert(keys, { to })],
-  ])('%s warns if a string that ends in a slash matches nothing', async (name, call) => {
+  ])('%s rejects if a string that ends in a slash matches nothing', async (name, call) => {
     await using cluster = await start()
     const client = cluster.client()
-    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warning.mockRestore())
     const { revision } = await client.put('a', '')
     for (const key of ['p/1', 'key/']) await client.put(key, '')
     for (const keys of ['key/', 'missing', { key: 'p/' }, { prefix: 'q/' }]) await call(client, keys, revision)
-    expect(warning).not.toHaveBeenCalled()
-    await call(client, 'p/', revision)
-    expect(warning.mock.calls).toEqual([[expect.stringMatching(`^${name} .* prefix: "p/"`), 'QuorateWarning']])
+    await expect(call(client, 'p/', revision)).rejects.toThrow(new RegExp(`^${name} .* prefix: "p/"`))
     expect(await client.count('p/')).toBe(1)
     expect(await Promise.all([{ prefix: 'p/' }].map(client.count.bind(client)))).toEqual([1])
   })

@@ -13,7 +13,7 @@ const CRON = 'run-a-cron-job-on-one-machine'
 let cluster, client, other, errors
 beforeEach(async () => {
   cluster = await testCluster({ nodes: 1, realTime: false, seed: 1 })
-  ;[client, other] = [cluster.client({ strict: true }), cluster.client()]
+  ;[client, other] = [cluster.client(), cluster.client()]
   errors = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
 })
 afterEach(async () => {

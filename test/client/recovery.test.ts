@@ -133,9 +133,9 @@ describe('a mirror', () => {
     await patient.ready
     await client.put('a/2', 'value')
     await pass(1)
-    expect([...patient].map(([key, entry]) => [key, entry.text()])).toEqual([
-      ['a/1', ''],
-      ['a/2', ''],
+    expect([...patient].map(([key, entry]) => [key, entry.value.length])).toEqual([
+      ['a/1', 0],
+      ['a/2', 0],
     ])
   })
 })

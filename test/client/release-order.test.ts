@@ -18,7 +18,9 @@ const leading = (release) => (client, options) =>
     const stop = new AbortController()
     const work = (fence) =>
       new Promise((_, fail) => resolve({ under: { fence }, release: () => release({ candidacy, fence, stop, fail }) }))
-    const candidacy = client.election('e').lead('', work, { ...options, signal: stop.signal, onProblem: () => {} })
+    const candidacy = client
+      .election('e')
+      .lead('', work, { ...options, graceMs: 0, signal: stop.signal, onProblem: () => {} })
   })
 
 const RELEASES = {

@@ -2,7 +2,7 @@
 // old markers.
 import { once } from 'node:events'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { Client, ClientError } from '../../src/client/index.ts'
+import { Client, ClientError, op } from '../../src/client/index.ts'
 import { deferred } from '../../src/lib/deferred.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { testCluster } from '../../src/testing/index.ts'
@@ -17,7 +17,7 @@ const DAY_MS = 86_400_000
 async function start(nodes = 1) {
   const cluster = await testCluster({ nodes, realTime: false, seed: 1 })
   onTestFinished(() => cluster.close())
-  return { cluster, anna: cluster.client({ strict: true }), ben: cluster.client({ strict: true }) }
+  return { cluster, anna: cluster.client(), ben: cluster.client() }
 }
 
 /** The protocol of the cron recipe, which applications have copied. */
@@ -290,7 +290,7 @@ describe('a marker', () => {
     await anna.runOnce('job', 'requested', nothing, { rememberMs: 4 * DAY_MS })
     const [requested, fixed] = [vi.fn(), vi.fn()]
     for (let day = 0; day < 12; day++) {
-      await anna.runOnce('job', `day ${day}`, nothing)
+      await anna.runOnce('job', `day ${day}`, nothing, { rememberMs: DAY_MS })
       await anna.runOnce('job', 'requested', requested)
       await anna.runOnce('job', 'fixed', fixed, { rememberMs: 7 * DAY_MS })
       await cluster.advance(DAY_MS)
@@ -326,7 +326,7 @@ describe('a marker', () => {
 
   test('outlives its client, a restart and a compaction, and is removed after its own time', async () => {
     const { cluster, anna, ben } = await start()
-    await anna.runOnce('job', 'week', nothing)
+    await anna.runOnce('job', 'week', nothing, { rememberMs: 7 * DAY_MS })
     await anna.runOnce('job', 'month', nothing, { rememberMs: 30 * DAY_MS })
     await anna.close()
     await cluster.restart('n1')
@@ -335,8 +335,43 @@ describe('a marker', () => {
     expect([await slotsOf(ben), await ben.leases()]).toEqual([['month', 'week', 'x'], []])
     await ben.compact(ben.lastRevision)
     await cluster.advance('2m')
-    await ben.runOnce('job', 'y', nothing)
+    await ben.runOnce('job', 'y', nothing, { rememberMs: 7 * DAY_MS })
     expect(await slotsOf(ben)).toEqual(['month', 'y'])
+  })
+
+  test('without rememberMs is removed only if it is a week old, and its job has more than 100,000', async () => {
+    const { cluster, anna } = await start()
+    const run = (slot, options) => anna.runOnce('job', slot, nothing, options)
+    for (const slot of ['a', 'b', 'c']) await run(slot)
+    await run('expired', { rememberMs: 1_000 })
+    await cluster.advance('1d')
+    await run('d')
+    await cluster.advance(6 * DAY_MS + 60_000)
+    const fill = (from, count) =>
+      anna
+        .txn()
+        .then(...Array.from({ length: count }, (_, at) => op.put(`cron/job/x${from + at}`, '')))
+        .commit()
+    await Promise.all([fill(0, 95), ...Array.from({ length: 999 }, (_, at) => fill(100 * (at + 1), 100))])
+    const keptAfter = async (slot, options) => {
+      // Restarts the search for old markers.
+      await anna.delete('cron/job/')
+      await run(slot, options)
+      return (await anna.page({ from: 'cron/job/a', to: 'cron/job/w' })).entries.map(({ key }) => key.slice(9)).join('')
+    }
+    expect(await keptAfter('y1', { rememberMs: DAY_MS })).toBe('abcd')
+    expect(await keptAfter('y2')).toBe('bcd')
+    await fill(100_000, 10)
+    expect(await keptAfter('y3')).toBe('d')
+  })
+
+  test('with the default of 0.13.0 stays until a call passes a week or less, or its job has too many', async () => {
+    const { cluster, anna } = await start()
+    await anna.putJson('cron/job/old', { runOnce: true, rememberMs: 7 * DAY_MS })
+    await cluster.advance('8d')
+    const isKept = async (slot, rememberMs) =>
+      (await anna.runOnce('job', slot, nothing, { rememberMs })) && (await slotsOf(anna)).includes('old')
+    expect([await isKept(1), await isKept(2, Infinity), await isKept(3, DAY_MS)]).toEqual([true, true, false])
   })
 
   test('is removed in any order of slots, behind any number of other keys, and never early', async () => {

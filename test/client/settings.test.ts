@@ -216,7 +216,7 @@ test('set rejects invalid values', async () => {
   const { settings, client } = await open({ n: 1, on: true, sub: { list: ['a'] }, few: upTo(9, 1) })
   const refused = [
     [{ n: '5' }, 'the value for the setting n is not a number'],
-    [{ n: Number.NaN }, 'the value for the setting n is not a number'],
+    [{ n: Number.NaN }, 'the value is NaN'],
     [{ on: 'yes' }, 'the value for the setting on is not true or false'],
     [{ n: undefined }, 'delete app/n to return to the default'],
     [{ sub: { list: [1] } }, 'the setting sub/list is not JSON like ["a"]'],

@@ -35,6 +35,8 @@ export async function slowWorld(seed = 'slow world') {
     isSilent: (_endpoint: string): boolean => false,
     /** Whether the request's connection has been dropped without notice. */
     isDropped: (_request: TransportRequest): boolean => false,
+    /** How long the request waits for its connection. */
+    delayMs: (_request: TransportRequest): number => 0,
     /** May change a request, as a proxy would. */
     onSend: (_request): unknown => undefined,
     /** The requests that have left the client, and the commands that have reached the node. */
@@ -86,6 +88,7 @@ export async function slowWorld(seed = 'slow world') {
   let [linkFreeAtMs, queueEmptyAtMs] = [0, 0]
   /** Small requests have their own connections, so they do not queue behind large ones. */
   async function upload(request: TransportRequest): Promise<void> {
+    if (world.delayMs(request) > 0) await wait(request, clock.now() + world.delayMs(request), 'not-sent')
     if (clock.now() < world.resolvedAtMs) {
       request.progress?.lookupStarted()
       await wait(request, world.resolvedAtMs, 'not-sent').finally(() => request.progress?.lookupEnded(false))

@@ -37,7 +37,7 @@ afterAll(() => cluster.close())
 
 /** A new client must ask a node before its first write with a name, a note, a fence or a lease. */
 async function withNewClient(options, shared, work) {
-  await using client = cluster.client({ ...options, strict: true })
+  await using client = cluster.client({ ...options })
   await using settings = await client.settings('app/', { n: slowNumber })
   await work({ client, settings, ...shared })
 }

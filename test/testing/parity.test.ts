@@ -64,7 +64,8 @@ function describeValue(value, name = '') {
     return value.replaceAll(/\b[\da-f]{16,}\b/g, 'ID').replace(/ \(\d+ attempts? in .*\)/, '')
   if (typeof value !== 'object' || value === null) return value
   const type = value.constructor?.name
-  if (value instanceof Uint8Array) return `${type} ${value.length} ${Buffer.from(value).toString('hex', 0, 64)}`
+  if (value instanceof Uint8Array)
+    return `${type} ${value.length} ${Buffer.from(value.subarray(0, 64)).toString('hex')}`
   if (value instanceof AbortSignal) return { type, aborted: value.aborted }
   if (Array.isArray(value) || value instanceof Set) return [...value].map((item) => describeValue(item))
   noteMembers(value)

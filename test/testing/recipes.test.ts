@@ -10,7 +10,7 @@ async function start(recipe, variables = {}, options = {}) {
   const cluster = await testCluster(options)
   onTestFinished(() => cluster.close())
   const open = async () => {
-    const client = cluster.client({ strict: true })
+    const client = cluster.client()
     return { client, ...(await recipe({ client, ...variables })) }
   }
   return { cluster, client: cluster.client(), anna: await open(), ben: await open() }

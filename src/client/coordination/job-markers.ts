@@ -4,14 +4,15 @@
 //   cron/report/             where the search for old markers continues, if they fill more than one page
 //
 // Markers have no TTL, because each would take a lease. Instead, a run removes the old ones from one page of keys.
-import { isObject } from '../../lib/objects.ts'
+// A marker without `rememberMs` is removed only to limit the space that its job takes.
+import { isCount, isObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { pause } from '../connection/pause.ts'
 import { isOutage } from '../connection/supervisor.ts'
 import { backoffMs } from '../connection/timing.ts'
 import { SYSTEM_CLOCK } from '../connection/transport.ts'
 import type { Entry } from '../entries/entry.ts'
-import { pageRequest } from '../keys/listing.ts'
+import { countKeys, pageRequest } from '../keys/listing.ts'
 import { put } from '../keys/writes.ts'
 import type { CallOptions } from '../options/options.ts'
 import { op, when } from '../transactions/txn-steps.ts'
@@ -19,19 +20,21 @@ import { Txn } from '../transactions/txn.ts'
 import type { Lock } from './lock.ts'
 
 interface Marker {
-  readonly rememberMs: number
+  readonly rememberMs: number | undefined
   /** When it was written, according to its client. */
   readonly atMs: number | undefined
 }
 
 /** The removal of a page must fit in one transaction. */
 const PAGE_SIZE = 100
+/** A marker without `rememberMs` is removed only if it is older than this, and its job has more than this many. */
+const DEFAULT = { rememberMs: 7 * 86_400_000, markers: 100_000 } as const
 const JSON_TYPE = { contentType: 'application/json' }
 
-/** Clients of 0.9.0 recognize only exactly this text. */
+/** Only exactly this text is a marker. */
 const markerText = ({ rememberMs, atMs }: Marker): string => JSON.stringify({ runOnce: true, rememberMs, atMs })
 
-const isDuration = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
+const isOptionalCount = (value: unknown): value is number | undefined => value === undefined || isCount(value)
 
 /** Returns undefined for a key of the application, which counts as a completed run but is never changed. */
 function parseMarker({ value, lease }: Entry): Marker | undefined {
@@ -44,7 +47,7 @@ function parseMarker({ value, lease }: Entry): Marker | undefined {
   }
   if (!isObject(json) || lease !== undefined) return undefined
   const { rememberMs, atMs } = json
-  if (!isDuration(rememberMs) || (atMs !== undefined && !isDuration(atMs))) return undefined
+  if (!isOptionalCount(rememberMs) || !isOptionalCount(atMs)) return undefined
   return markerText({ rememberMs, atMs }) === text ? { rememberMs, atMs } : undefined
 }
 
@@ -56,11 +59,14 @@ const localTimeMs = (core: ClientCore): number | undefined =>
 export async function writeMarker(
   core: ClientCore,
   key: string,
-  rememberMs: number,
+  rememberMs: number | undefined,
   fence: Lock,
   call: CallOptions,
 ): Promise<void> {
-  const text = markerText({ rememberMs: Math.min(rememberMs, Number.MAX_SAFE_INTEGER), atMs: localTimeMs(core) })
+  const text = markerText({
+    rememberMs: rememberMs && Math.min(rememberMs, Number.MAX_SAFE_INTEGER),
+    atMs: localTimeMs(core),
+  })
   for (let attempt = 0; ; attempt++) {
     try {
       return void (await put(core, key, text, { ...call, ...JSON_TYPE, fence }))
@@ -78,23 +84,31 @@ export async function renewMarker(core: ClientCore, entry: Entry, call: CallOpti
   const nowMs = atMs ?? core.context.clock.wallMs?.()
   const writtenMs = (atMs === undefined ? undefined : marker?.atMs) ?? entry.modifiedAt?.getTime()
   if (marker === undefined || nowMs === undefined || writtenMs === undefined) return
-  if (nowMs - writtenMs < marker.rememberMs / 2) return
+  if (nowMs - writtenMs < (marker.rememberMs ?? DEFAULT.rememberMs) / 2) return
   await put(core, entry.key, markerText({ ...marker, atMs }), { ...call, ...JSON_TYPE, ifRevision: entry.revision })
 }
 
+/** `rememberMs` is the option of the call that has just written the marker `newest`. */
 export async function removeOldMarkers(
   core: ClientCore,
   prefix: string,
   newest: string,
+  rememberMs: number | undefined,
   call: CallOptions,
 ): Promise<void> {
   const [marker, position] = await Promise.all([core.get(newest, call), core.get(prefix, call)])
   // The position is the slot of the last key that was examined. The range starts right after that key.
   const start = Buffer.from(prefix)
   const from = Buffer.concat([start, position?.value ?? Buffer.of(), Buffer.of(0)])
-  const range = { from, to: prefix.replace(/\/$/, '0'), limit: PAGE_SIZE }
-  const { entries, cursor } = await core.run(pageRequest(core, range), call)
-  const old = entries.filter((entry) => isOld(entry, marker?.modifiedAt, localTimeMs(core)))
+  const to = prefix.replace(/\/$/, '0')
+  const { entries, cursor } = await core.run(pageRequest(core, { from, to, limit: PAGE_SIZE }), call)
+  const aged = entries.filter((entry) => isOld(entry, marker?.modifiedAt, localTimeMs(core)))
+  const old = aged.filter((entry) => hasExpired(entry, rememberMs))
+  const spare = aged.filter((entry) => !old.includes(entry))
+  if (spare.length > 0) {
+    const count = await countKeys(core, { ...call, from: `${prefix}\0`, to })
+    old.push(...spare.slice(0, Math.max(0, count - old.length - DEFAULT.markers)))
+  }
   const last = cursor === undefined ? undefined : entries.at(-1)
   if (old.length === 0 && last === undefined && position === undefined) return
   const move = last === undefined ? op.delete(prefix) : op.put(prefix, Buffer.from(last.key).subarray(start.length))
@@ -102,10 +116,21 @@ export async function removeOldMarkers(
   await new Txn(core, unchanged, [move, ...old.map(({ key }) => op.delete(key))], []).commit(call)
 }
 
+/**
+ * Whether an old marker goes regardless of their number. Releases before 0.14.0 stored their default like the option,
+ * so such a marker expires only if the caller asks for no more.
+ */
+function hasExpired(entry: Entry, calledWithMs = Infinity): boolean {
+  const { rememberMs } = parseMarker(entry)!
+  return rememberMs === DEFAULT.rememberMs ? calledWithMs <= rememberMs : rememberMs !== undefined
+}
+
 /** The clocks of the leader and of the clients must agree, so that a single wrong clock removes nothing early. */
 function isOld(entry: Entry, leaderTime: Date | undefined, localMs: number | undefined): boolean {
   const marker = parseMarker(entry)
   if (marker === undefined || entry.modifiedAt === undefined || leaderTime === undefined) return false
   const localAgeMs = marker.atMs === undefined || localMs === undefined ? Infinity : localMs - marker.atMs
-  return Math.min(leaderTime.getTime() - entry.modifiedAt.getTime(), localAgeMs) > marker.rememberMs
+  return (
+    Math.min(leaderTime.getTime() - entry.modifiedAt.getTime(), localAgeMs) > (marker.rememberMs ?? DEFAULT.rememberMs)
+  )
 }

@@ -7,8 +7,8 @@ import type { LockOptions } from './lock-queue.ts'
 
 export interface RunOnceOptions extends Omit<LockOptions, 'waitMs'> {
   /**
-   * Minimum time for which a completed run is remembered, in milliseconds, or `Infinity`. Default: 7 days. Without this
-   * option, a call that skips the slot also restarts that time, once half of it has passed.
+   * Minimum time for which a completed run is remembered, in milliseconds, or `Infinity`. Without this option, a run is
+   * forgotten only if it is older than 7 days and the job has more than 100,000. Pass it if the job reuses its slots.
    */
   readonly rememberMs?: number | undefined
   /** Timeout for each request, in milliseconds (1 to 60,000). Default: the client's `timeoutMs`. */

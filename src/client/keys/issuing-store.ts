@@ -8,7 +8,7 @@ import { ResponseError, type AttemptFailure } from '../connection/responses.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 import { storeIdentityOf } from '../connection/store-tracking.ts'
 import { isOtherStore, lacksKnownId, type StoreIdentity } from '../../api/store-identity.ts'
-import { issuerOf, wrongIssuerError } from '../errors/issuer.ts'
+import { fenceSignalOf, issuerOf, wrongIssuerError } from '../errors/issuer.ts'
 import { leaseIdOf } from '../options/option-checks.ts'
 import type { CallOptions, FenceOption, Lifetime, NotedOptions } from '../options/options.ts'
 
@@ -63,8 +63,10 @@ export function checkIssuers(
   // A restored store keeps its leases, so only the name counts for them. Their IDs are unique anyway.
   const ofLeases = (leases ?? [lease]).flatMap((one) => issuerOf(one) ?? []).map(({ name }) => ({ name }))
   const ofFence = issuerOf(fence)
+  // The fence may be only the name and the token of a lock.
+  const signal = fence && (fenceSignalOf(fence) ?? fenceSignalOf(core.runningLocks.get(fence.token)))
   // Without keep-alives, the client may not have noticed that its store was replaced.
-  const isEnded = (fence as { readonly signal?: AbortSignal } | undefined)?.signal?.aborted === true
+  const isEnded = signal?.aborted === true
   const isUnknown = isEnded || store.isInDoubt || (store.identity === undefined && endpoints.responses === 0)
   const isSuspect = (issuer: StoreIdentity | undefined): boolean =>
     issuer !== undefined && (isUnknown || isOtherStore(issuer, store.identity))

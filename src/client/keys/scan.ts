@@ -8,6 +8,7 @@ import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
 import { entryOfJson } from '../entries/json.ts'
 import { keyString } from '../entries/keys.ts'
+import { callingAttempt } from './attempt-reads.ts'
 import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { ScanOptions } from '../options/options.ts'
@@ -43,11 +44,13 @@ export class Scan implements AsyncIterable<Entry> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Entry, void, undefined> {
+    if (this.#revision === undefined) await this.#core.watches.before('scan', [rangeOf(this.#options)], this.#options)
     const supervisor = new Supervisor(this.#core, { ...this.#options, name: 'scan' })
     yield* supervisor.stream(() => this.#read(supervisor), retryUntilTimeout)
   }
 
   async *#read(supervisor: Supervisor): AsyncGenerator<Entry, void> {
+    const attempt = this.#options.revision === undefined ? callingAttempt(this.#core) : undefined
     const request = {
       path: '/v1/kv',
       query: this.#query(),
@@ -55,6 +58,7 @@ export class Scan implements AsyncIterable<Entry> {
       onHead: (head: Parameters<typeof storeRevision>[0]) => {
         if (this.#store.advance(head) && this.#last !== undefined) throw storeReplaced('scan')
         if (this.#last === undefined) this.#revision = this.#options.revision ?? storeRevision(head)
+        attempt?.addRange(rangeOf(this.#options), this.#revision ?? 0)
       },
     }
     /** True if the next entry duplicates the last one from the previous connection. */
@@ -67,6 +71,7 @@ export class Scan implements AsyncIterable<Entry> {
       const entry = entryOfJson(document)
       if (entry === undefined) throw unreadable()
       supervisor.markLive()
+      attempt?.addKey(keyString(entry.key), entry)
       this.#last = entry
       yield entry
     }

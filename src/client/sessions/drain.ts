@@ -4,29 +4,23 @@
 //
 // While it is draining, only running `withLock` functions may start locked work. Once all locked work has ended, it is
 // flushing: it rejects new writes, because a steady stream of them would keep the client from ever being idle.
-import { AsyncLocalStorage } from 'node:async_hooks'
 import type { WriteKind } from '../connection/call-host.ts'
 import type { ClientClock } from '../connection/transport.ts'
 import { shutdownError } from '../errors/client-error.ts'
+import { FunctionScope, type ScopedCall } from './function-scope.ts'
 
-interface LockedCall {
-  isRunning: boolean
-}
+type LockedCall = ScopedCall<'running'>
 
 /** Tells nested locks from new ones. All clients share it, because a function may take locks in several stores. */
-const LOCKED_CALL = new AsyncLocalStorage<LockedCall>()
-let lockedCalls = 0
+const LOCKED_CALL = new FunctionScope<'running'>()
 
 /** Calls the function of `withLock`. */
 export async function asLockedCall<T>(body: () => Promise<T> | T): Promise<T> {
-  const call = { isRunning: true }
-  lockedCalls++
+  const call: LockedCall = { state: 'running' }
   try {
-    return await LOCKED_CALL.run(call, body)
+    return await LOCKED_CALL.enter(call, body)
   } finally {
-    call.isRunning = false
-    // Before Node.js 24, an enabled storage slows down every promise in the process.
-    if (--lockedCalls === 0) LOCKED_CALL.disable()
+    LOCKED_CALL.leave(call)
   }
 }
 
@@ -60,14 +54,14 @@ export class Drain {
 
   /** Throws if a shutdown forbids the caller to start locked work or a registration. */
   admit(name: string): void {
-    if (this.#phase === 'open' || (this.#phase === 'draining' && LOCKED_CALL.getStore()?.isRunning === true)) return
+    if (this.#phase === 'open' || (this.#phase === 'draining' && LOCKED_CALL.current?.state === 'running')) return
     throw shutdownError(name)
   }
 
   /** Makes a shutdown wait until `running` has settled. */
   track(running: Promise<unknown>, work: TrackedWork): void {
     this.#work++
-    const caller = LOCKED_CALL.getStore()
+    const caller = LOCKED_CALL.current
     if (work.kind === 'with-lock') this.#locked.add(running)
     if (work.kind === 'waiter') this.#objects.set(work.object, caller)
     if (work.kind === 'background') this.#objects.set(work.object, this.hasBegun ? caller : undefined)
@@ -149,7 +143,7 @@ export class Drain {
 
   #stopObjects(): void {
     for (const [object, caller] of this.#objects) {
-      if (caller?.isRunning === true) continue
+      if (caller?.state === 'running') continue
       this.#objects.delete(object)
       object.shutDown()
     }

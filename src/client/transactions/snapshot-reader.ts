@@ -72,10 +72,6 @@ export class SnapshotReader {
     this.#conflictsOf = conflictsOf
   }
 
-  get isReading(): boolean {
-    return this.#pending > 0
-  }
-
   read(key: Key): Promise<Reading> {
     if (this.#open === undefined || this.#open.keys.length === WIRE_LIMITS.txnOperationsMax) {
       const keys: Key[] = []
