@@ -84,6 +84,40 @@ test('reduce receives the next key even if it does not consume all values', asyn
   expect(await runJob({ ...words, reduce: (_, [first]) => first }, files)).toEqual(['a\t1\nb\t1\nc\t1\n'])
 })
 
+/** Stands in for an iterator helper, which Node.js 20 lacks. Helpers do not call `Symbol.iterator`. */
+const toArray = (values) => values.toArray?.() ?? [...{ [Symbol.iterator]: () => values }]
+
+test.each(
+  Object.entries({
+    'two spreads': (values) => [...values].length + [...values].length,
+    'a loop after a partial one': (values) => (([first]) => first)(values) + [...values].length,
+    'nested loops': (values) => Array.from(values, () => [...values]),
+    'two helpers': (values) => toArray(values).length + toArray(values).length,
+    'a helper after a loop': (values) => [...values].length + toArray(values).length,
+    'a loop after a helper that stops early': (values) => [values.next(), values.return(), ...values],
+    'a second loop whose error is caught': (values) =>
+      Promise.resolve([...values])
+        .then(() => [...values])
+        .catch(() => 0),
+  }),
+)('%s over the values of reduce fail the job', async (_, reduce) => {
+  await expect(runJob({ ...words, reduce: (_key, values) => reduce(values) }, { x: 'a a a\n' })).rejects.toMatchObject({
+    message: expect.stringContaining('key "a"; copy them first with const all = [...values]'),
+    isFinal: true,
+  })
+})
+
+const withRest = (_, values) => [values.next().value, ...values].length
+
+test('reduce may use its values as an iterator, and combine may loop twice', async () => {
+  const files = { x: 'a a a\n' }
+  expect(await runJob({ ...words, reduce: withRest }, files)).toEqual(['a\t3\n'])
+  expect(await runJob({ ...words, reduce: (_, values) => toArray(values).length }, files)).toEqual(['a\t3\n'])
+  expect(await runJob({ ...words, reduce: (_, values) => values }, files)).toEqual(['a\t1\n'.repeat(3)])
+  const combine = (key, values) => Math.min(words.reduce(key, values), words.reduce(key, values))
+  expect(await runJob({ ...words, combine }, files)).toEqual(['a\t3\n'])
+})
+
 test.each([
   ['map makes no pairs', { ...words, map: () => [1] }, /^map must return \[key, value\] pairs/],
   ['map returns nothing', { ...words, map: () => undefined }, /^map must return \[key, value\] pairs/],
