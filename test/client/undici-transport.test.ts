@@ -3,6 +3,7 @@ import { createServer, type AddressInfo, type Server, type Socket } from 'node:n
 import { afterEach, expect, test } from 'vitest'
 import { Cancellation, TransportError } from '../../src/client/index.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
+import { deferred } from '../../src/lib/deferred.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 
 const closing: (() => Promise<void>)[] = []
@@ -183,6 +184,23 @@ test('a non-HTTP or oversized response is unreadable', async () => {
     }),
   )
   expect(await kindOf(put(transport, huge))).toBe('unreadable')
+})
+
+test('a stream that nobody reads yet survives a server that ends it by closing the connection', async () => {
+  const closed = deferred<void>()
+  const body = Buffer.alloc(65_536, 'x')
+  const endpoint = await listen((socket) => {
+    socket.once('data', () =>
+      socket.end(Buffer.concat([Buffer.from('HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n'), body])),
+    )
+    socket.on('close', () => closed.resolve())
+  })
+  const request = { endpoint, method: 'GET', path: '/v1/backup', headers: {}, body: undefined }
+  const stream = await open().stream({ ...request, cancellation: new Cancellation() })
+  await closed.promise
+  let length = 0
+  for await (const chunk of stream.body) length += chunk.length
+  expect(length).toBe(body.length)
 })
 
 test('a redirect is returned, not followed', async () => {
