@@ -3,13 +3,12 @@
 // and a node never starts on a partial state.
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
-import type { Logger as PinoLogger } from 'pino'
 import { STORES_VERSION } from '../api/cluster-version.ts'
 import { EMPTY_CATALOG, isLive } from '../api/stores.ts'
 import { recordHash, rowHash } from '../kv/digest.ts'
 import { initialMeta } from '../kv/index.ts'
 import type { KvMeta } from '../kv/types.ts'
-import type { Clock, LostCluster, MemberInfo, StateStorage } from '../node/ports.ts'
+import type { Clock, Logger, LostCluster, MemberInfo, StateStorage } from '../node/ports.ts'
 import {
   type DataDirectory,
   openDataDirectory,
@@ -41,7 +40,7 @@ export interface RestoreDestination {
   /** The clusters that were declared lost and that the new one replaces. */
   readonly lostClusters?: readonly LostCluster[]
   readonly clock: Clock
-  readonly logger: PinoLogger
+  readonly logger: Logger
 }
 
 /** Describes the initial state of the restored cluster. */

@@ -1,7 +1,7 @@
 // Compares the surviving data directories of a cluster that has lost its quorum. Each is restored into a temporary
 // directory, so that exactly those count as usable that `quorate restore` accepts.
 import { tmpdir } from 'node:os'
-import type { Logger as PinoLogger } from 'pino'
+import type { Logger } from '../node/ports.ts'
 import { asError } from '../lib/errors.ts'
 import { hashToHex } from '../lib/hash.ts'
 import { withTemporaryDirectory } from '../platform/temporary-files.ts'
@@ -48,7 +48,7 @@ export interface RejectedSurvivor {
 export async function examineSurvivor(
   given: string,
   store: string,
-  logger: PinoLogger,
+  logger: Logger,
   onProgress?: VerifyProgress,
 ): Promise<SurvivorState | RejectedSurvivor> {
   let path: string | undefined
@@ -103,7 +103,7 @@ async function tryRestore(
   }
 }
 
-async function lastInLog(path: string, logger: PinoLogger): Promise<EntryId | undefined> {
+async function lastInLog(path: string, logger: Logger): Promise<EntryId | undefined> {
   return await withTemporaryDirectory('recover', async (scratch) => {
     const log = await withDirectoryLock(path, () => openCopiedLog({ logger }, `${path}/groups/0`, scratch, Infinity))
     await log?.close()

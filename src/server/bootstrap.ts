@@ -1,13 +1,12 @@
 // Decides whether a node with an empty data directory bootstraps a new cluster with the members in --initial-cluster or
 // joins a running one. This lets the same command serve for the first start, an added machine and a replaced disk.
-import type { Logger as PinoLogger } from 'pino'
 import { sleep } from '../lib/timers.ts'
 import { messageOf } from '../lib/errors.ts'
 import { checkNoEarlierBackups } from '../backup/schedule/bootstrap-guard.ts'
 import { clusterId, memberId, peerSecrets, tokenMark, type NodeConfig } from './config/index.ts'
 import { fatalError } from '../node/errors.ts'
 import { parseDiscoveryResponse, type DiscoveryResponse } from '../node/members/discovery.ts'
-import type { Clock, LostCluster, MemberInfo } from '../node/ports.ts'
+import type { Clock, Logger, LostCluster, MemberInfo } from '../node/ports.ts'
 import { inspectDirectory, retireDirectory } from '../storage/directory-state.ts'
 import { awaitLookup, discoverAsUnregistered, type UnregisteredNode } from '../transport/discovery.ts'
 import { awaitDisk } from './slow-start.ts'
@@ -35,7 +34,7 @@ export interface JoinTarget {
 /** Returns undefined if the directory is already initialized, or if the node should bootstrap a cluster. */
 export async function findJoinTarget(
   config: NodeConfig,
-  logger: PinoLogger,
+  logger: Logger,
   network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
   mustExist = false,
 ): Promise<JoinTarget | undefined> {
@@ -66,7 +65,7 @@ const UNUSABLE: ReadonlySet<unknown> = new Set(['CORRUPTION', 'INCOMPLETE'])
  */
 export async function retireUnusableDirectory(
   config: NodeConfig,
-  logger: PinoLogger,
+  logger: Logger,
   network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
   error: unknown,
 ): Promise<boolean> {
@@ -80,7 +79,7 @@ export async function retireUnusableDirectory(
   return true
 }
 
-async function retire({ dataDir }: NodeConfig, logger: PinoLogger, reason: string): Promise<void> {
+async function retire({ dataDir }: NodeConfig, logger: Logger, reason: string): Promise<void> {
   const folder = await retireDirectory(dataDir)
   logger.info({ folder }, `${reason}: joining as a new member. The previous data was moved to ${folder}`)
 }
@@ -93,7 +92,7 @@ function addressesToProbe({ join, initialCluster, peerAdvertise }: NodeConfig): 
 
 class ClusterSearch {
   readonly #config: NodeConfig
-  readonly #logger: PinoLogger
+  readonly #logger: Logger
   readonly #clock: Clock
   readonly #caller: UnregisteredNode
   readonly #founderId: string | undefined
@@ -111,7 +110,7 @@ class ClusterSearch {
    */
   constructor(
     config: NodeConfig,
-    logger: PinoLogger,
+    logger: Logger,
     network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
     incarnation?: string,
   ) {

@@ -1,5 +1,4 @@
 // Builds a node's HTTP server from its configuration.
-import type { Logger as PinoLogger } from 'pino'
 import { openFilesLimit } from '../platform/descriptors.ts'
 import { tlsConnectionsMax, type ProcessMemory } from './memory-limit.ts'
 import { isLoopback, type NodeConfig } from './config/index.ts'
@@ -9,7 +8,7 @@ import type { AcceptBurst } from './http/connections/accept-burst.ts'
 import { loginOf } from './http/connections/certificate-login.ts'
 import { TrustedProxies } from './http/connections/trusted-proxies.ts'
 import { assert } from '../lib/assert.ts'
-import type { Clock } from '../node/ports.ts'
+import type { Clock, Logger } from '../node/ports.ts'
 import type { QuorateNode } from '../node/quorate-node.ts'
 import { fileShares, RELAY_SHARE } from './open-files.ts'
 import type { RequestServices } from './request-services.ts'
@@ -32,12 +31,7 @@ function certifiedOf(connection: object | undefined): { readonly commonName: str
   return commonName === undefined ? undefined : { commonName }
 }
 
-export function appOf(
-  config: NodeConfig,
-  node: QuorateNode,
-  logger: PinoLogger,
-  dependencies: HttpDependencies,
-): HttpApp {
+export function appOf(config: NodeConfig, node: QuorateNode, logger: Logger, dependencies: HttpDependencies): HttpApp {
   const { advertise, listen, allowedOrigins = [], tls } = config
   const { services, certificates, clock, burst, memory, isStore } = dependencies
   const proxies = config.trustedProxies && new TrustedProxies(config.trustedProxies)

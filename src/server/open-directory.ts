@@ -1,9 +1,8 @@
 // Opens the data directory at startup: initializes a new one, or applies changed addresses to an existing one.
 import { randomBytes } from 'node:crypto'
-import type { Logger as PinoLogger } from 'pino'
 import type { JoinTarget } from './bootstrap.ts'
 import { clusterId, memberId, type InitialMember, type NodeConfig } from './config/index.ts'
-import type { ClusterConfiguration, MemberInfo } from '../node/ports.ts'
+import type { ClusterConfiguration, Logger, MemberInfo } from '../node/ports.ts'
 import { openDataDirectory, type DataDirectory } from '../storage/data-directory.ts'
 
 type NewIdentity = Parameters<typeof openDataDirectory>[0]['identity']
@@ -12,7 +11,7 @@ type NewIdentity = Parameters<typeof openDataDirectory>[0]['identity']
 export async function openDirectory(
   config: NodeConfig,
   target: JoinTarget | undefined,
-  logger: PinoLogger,
+  logger: Logger,
   mustExist = false,
 ): Promise<DataDirectory> {
   const { clusterToken } = config
@@ -35,7 +34,7 @@ export async function openDirectory(
  * Applies address changes from --initial-cluster. That flag normally keeps its original value, so only entries that
  * differ from the initial members count as changes.
  */
-async function updateAddresses({ initialCluster }: NodeConfig, directory: DataDirectory, logger: PinoLogger) {
+async function updateAddresses({ initialCluster }: NodeConfig, directory: DataDirectory, logger: Logger) {
   const { members, founders, joined } = directory.identity
   const isInitial = ({ name, peer }: InitialMember): boolean =>
     founders.some((initialMemberIdentity) => initialMemberIdentity.name === name && initialMemberIdentity.peer === peer)

@@ -50,7 +50,7 @@ export function serveMachine(given: NodeConfig, warnings: readonly string[]): vo
   const config = { ...given, dataDir: realPath(given.dataDir) }
   const nodeLog = logOf(config)
   const { logger: log } = WarningLog.of(nodeLog.log)
-  for (const warning of warnings) log.warn(warning)
+  for (const warning of warnings) log.warn({}, warning)
   const memory = guardProcess(config.memoryLimitBytes, log)
   let supervisor: StoreSupervisor | undefined
   let started: StartedNode | undefined

@@ -94,7 +94,7 @@ async function acquire(options: EmbedOptions): Promise<EmbeddedNode> {
 async function open(options: EmbedOptions, { config: loaded, warnings }: LoadedConfig): Promise<NodeSupervisor> {
   // The application may change its working directory before the node has started.
   const config = withAbsolutePaths(loaded)
-  const { logger } = WarningLog.of((options.logger ?? defaultLogger(config)) as PinoLogger)
+  const { logger } = WarningLog.of(options.logger ?? defaultLogger(config))
   for (const warning of warnings) logger.warn({}, warning)
   if (options.thread === 'worker') return WorkerSupervisor.start({ ...options, dataDir: config.dataDir }, logger)
   const hasPeers = options.cluster !== undefined || options.join !== undefined

@@ -1,8 +1,9 @@
 // Builds the HTTP server: Fastify with routes, limits and error handling. It accesses the node only through its facade,
 // and does not depend on the process or the environment.
-import Fastify, { type FastifyBaseLogger, type FastifyInstance } from 'fastify'
+import Fastify, { type FastifyInstance } from 'fastify'
 import { METHODS } from 'node:http'
 import type { Socket } from 'node:net'
+import type { Logger } from '../../node/ports.ts'
 import { sleep } from '../../lib/timers.ts'
 import { systemClock } from '../../system-clock.ts'
 import type { LeaseId } from '../../api/commands.ts'
@@ -40,7 +41,7 @@ export interface HttpAppOptions extends HttpServices {
   readonly node: NodeWithValues
   /** Applies a client's permissions to the node. */
   readonly nodeFor: NodeFor
-  readonly log: FastifyBaseLogger
+  readonly log: Logger
   /** Defaults to a new meter without an observer. */
   readonly meter?: RequestMeter
   /** Whether the server will listen on a loopback address. */
@@ -214,7 +215,7 @@ async function listenOn(
   { host, port }: Address,
   server: FastifyInstance,
   connections: ClientConnections,
-  log: FastifyBaseLogger,
+  log: Logger,
 ): Promise<void> {
   await server.listen({
     ...listenOptions(host === 'localhost' ? '127.0.0.1' : host, port),
@@ -277,7 +278,7 @@ function noSchemas(): never {
 }
 
 /** Logs every request at `debug` level. Returns false, without adding a hook, if that level is disabled. */
-function logRequests(server: FastifyInstance, log: FastifyBaseLogger): boolean {
+function logRequests(server: FastifyInstance, log: Logger & { readonly level?: string }): boolean {
   if (log.level !== 'debug' && log.level !== 'trace') return false
   server.addHook('onResponse', (request, reply, done) => {
     const { method, originalUrl: target } = request

@@ -1,7 +1,7 @@
 // Keeps the rules of --jwt-issuers-file and the keys of their issuers current. An invalid file keeps the previous
 // rules. The keys are saved, so that a node that starts during an issuer's outage still accepts its tokens.
 import { createHash } from 'node:crypto'
-import type { Logger } from 'pino'
+import type { Logger } from '../../node/ports.ts'
 import type { MemberFault } from '../../api/json/diagnostics.ts'
 import { withoutShard } from '../../api/stores.ts'
 import { messageOf } from '../../lib/errors.ts'
@@ -55,7 +55,7 @@ export class TrustedIssuers {
     try {
       issuers.#saved = new Map((await readSmallFile(nodeFileSystem, options.savedKeysFile)) as SavedKeys | undefined)
     } catch (error) {
-      options.logger.warn(`ignoring the saved keys of the JWT issuers: ${messageOf(error)}`)
+      options.logger.warn({}, `ignoring the saved keys of the JWT issuers: ${messageOf(error)}`)
     }
     issuers.#timer = setInterval(() => issuers.#enqueue(() => issuers.#poll(false)), POLL_MS).unref()
     await (issuers.#work = issuers.#poll(false))
@@ -160,7 +160,7 @@ export class TrustedIssuers {
     },
     onFailure: (issuer, failure) => {
       const { logger } = this.#options
-      if (failure === undefined) logger.info(`the keys of the JWT issuer ${issuer} are readable again`)
+      if (failure === undefined) logger.info({}, `the keys of the JWT issuer ${issuer} are readable again`)
       else logger.warn({ topic: 'fault' }, `cannot read the keys of the JWT issuer ${issuer}: ${failure}`)
     },
   }
@@ -168,7 +168,10 @@ export class TrustedIssuers {
   async #save(): Promise<void> {
     const { savedKeysFile, logger } = this.#options
     await replaceSmallFile(nodeFileSystem, savedKeysFile, [...this.#saved]).catch((error: unknown) =>
-      logger.warn(`cannot save the keys of the JWT issuers, so a restart starts with older ones: ${messageOf(error)}`),
+      logger.warn(
+        {},
+        `cannot save the keys of the JWT issuers, so a restart starts with older ones: ${messageOf(error)}`,
+      ),
     )
   }
 }

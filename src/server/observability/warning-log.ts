@@ -1,11 +1,10 @@
 // Remembers a node's warnings and errors, so that `doctor` can quote them: those from its start, which usually still
 // apply, and the latest distinct ones. It does so at every log level.
-import type { Logger } from 'pino'
 import type { MemberWarning } from '../../api/json/diagnostics.ts'
 import { DAY_MS } from '../../lib/duration.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { ownText } from '../../lib/bytes.ts'
-import type { LogFields } from '../../node/ports.ts'
+import type { LogFields, Logger } from '../../node/ports.ts'
 
 /** These bounds keep the report well within one message between peers. */
 const STARTUP_MAX = 6
@@ -19,7 +18,6 @@ interface Line {
   readonly atMs: number
 }
 
-const NO_FIELDS: LogFields = {}
 const LOGS = new WeakMap<Logger, WarningLog>()
 
 export class WarningLog {
@@ -35,13 +33,12 @@ export class WarningLog {
     return LOGS.get(logger) ?? new WarningLog(logger)
   }
 
-  private constructor(given: Logger) {
+  private constructor(given: Logger & { readonly level?: string }) {
     const method =
-      (level: 'debug' | 'info' | 'warn' | 'error') =>
-      (...args: [LogFields, string] | [string]): void => {
-        const [{ topic, ...fields }, message] = args.length === 1 ? [NO_FIELDS, args[0]] : args
+      (level: keyof Logger) =>
+      ({ topic, ...fields }: LogFields, message: string): void => {
         if ((level === 'warn' || level === 'error') && topic !== 'routine') this.#add(textOf(fields, message), topic)
-        given[level](...((topic === undefined ? args : [fields, message]) as [object, string]))
+        given[level](fields, message)
       }
     this.logger = {
       debug: method('debug'),

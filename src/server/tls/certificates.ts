@@ -1,7 +1,7 @@
 // Loads a node's certificate, key and client CA from files, and reports their expiry. Changed files are reloaded
 // without a restart, as soon as they are complete, match each other and are valid.
 import { createHash, type X509Certificate } from 'node:crypto'
-import type { Logger } from 'pino'
+import type { Logger } from '../../node/ports.ts'
 import { nameOfCertificate, parseMaterial, type TlsCredentials, type TlsMaterial } from '../../tls/material.ts'
 import { PemError, readPemFile, type PemInput } from '../../tls/pem.ts'
 import {
@@ -84,7 +84,7 @@ export class Certificates {
     this.#authorities = currentAuthorities(this.#material.authorities)
     this.#read = snapshot.fingerprint
     this.#loaded = snapshot.fingerprint
-    for (const warning of this.#material.warnings) options.logger.warn(warning)
+    for (const warning of this.#material.warnings) options.logger.warn({}, warning)
     this.#warnOfExpiry()
     this.#schedule(false)
   }
@@ -172,7 +172,10 @@ export class Certificates {
     } catch (error) {
       if (!(error instanceof PemError)) throw error
       if (error.message !== this.#rejection)
-        logger.error(`ignoring the changed certificate files and keeping the previous certificate: ${error.message}`)
+        logger.error(
+          {},
+          `ignoring the changed certificate files and keeping the previous certificate: ${error.message}`,
+        )
       this.#rejection = error.message
       return
     }
@@ -181,7 +184,7 @@ export class Certificates {
     this.#loaded = snapshot.fingerprint
     this.onChange?.(credentials)
     logger.info({ validTo: chain[0]!.validTo }, 'reloaded the certificate files; new connections use them')
-    for (const warning of warnings) logger.warn(warning)
+    for (const warning of warnings) logger.warn({}, warning)
   }
 
   /** Logs once when a certificate is about to expire, and once when it has expired. */

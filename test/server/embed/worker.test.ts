@@ -1,9 +1,10 @@
 // An embedded node in a worker thread.
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ConfigError, startNode } from '../../../src/index.ts'
+import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 
 let folder
 beforeAll(async () => (folder = await mkdtemp(join(tmpdir(), 'quorate-thread-'))))
@@ -46,6 +47,18 @@ test.each(['127.0.0.2:0', '0.0.0.0:0'])('its clients connect when it listens on 
   })
   expect(node.httpAddress.port).toBeGreaterThan(0)
   await node.client().put('a', '1')
+})
+
+test.each(['main', 'worker'])('a warning without fields reaches the logger from the %s thread', async (thread) => {
+  // A private key among the CAs causes such a warning.
+  const { cert, key } = new CertificateAuthority('Servers').issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const file = join(folder, 'node.pem')
+  await writeFile(file, cert + key)
+  const settings = { 'tls-cert': file, 'tls-key': file, 'tls-client-ca': file }
+  const warnings = []
+  const recording = { ...logger, warn: (...args) => warnings.push(args) }
+  await (await startNode({ dataDir: join(folder, `warning-${thread}`), logger: recording, thread, settings })).close()
+  expect(warnings).toContainEqual([{}, expect.stringContaining('contains a private key')])
 })
 
 test('reports the same configuration errors as in the main thread', async () => {

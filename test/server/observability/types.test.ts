@@ -4,6 +4,7 @@ import type { Logger as PinoLogger } from 'pino'
 import { expect, expectTypeOf, it } from 'vitest'
 import type { LogFields, Logger } from '../../../src/node/ports.ts'
 import { createLogger } from '../../../src/server/observability/logger.ts'
+import type { WarningLog } from '../../../src/server/observability/warning-log.ts'
 
 const RESERVED = ['level', 'time', 'pid', 'node', 'msg'] as const
 type WithoutReservedNames = { readonly [Name in (typeof RESERVED)[number]]?: never }
@@ -20,6 +21,10 @@ it('the reserved names are those that the logger writes', () => {
   const destination = { write: (line: string) => void lines.push(line) }
   createLogger({ level: 'info', pretty: false, node: 'n1', destination }).log.info({}, 'text')
   expect(Object.keys(JSON.parse(lines[0]!) as object)).toEqual(RESERVED)
+})
+
+it('a line needs fields, because the logger of an application may expect them', () => {
+  expectTypeOf<Parameters<WarningLog['logger']['warn']>>().toEqualTypeOf<[LogFields, string]>()
 })
 
 it('neither type of logger accepts a reserved name', () => {

@@ -14,9 +14,9 @@ function open() {
 
 it('passes every line on, and keeps warnings and errors with their cause but no other field', () => {
   const { log, logger, passed, texts } = open()
-  logger.debug('a')
+  logger.debug({}, 'a')
   logger.info({}, 'b')
-  logger.warn('c')
+  logger.warn({}, 'c')
   logger.error({ error: new Error('EACCES'), key: 'secret' }, 'd')
   logger.warn({ reason: 'full' }, 'e is full')
   expect(passed.map(([level]) => level)).toEqual(['debug', 'info', 'warn', 'error', 'warn'])
@@ -28,7 +28,7 @@ it('counts lines that differ only in their numbers as one, but tells members apa
   const { log, logger } = open()
   log.endStartup()
   for (const text of ['n1 lags by 5ms', 'n2 lags by 5ms', 'n1 lags by 170ms']) {
-    logger.warn(text)
+    logger.warn({}, text)
     vi.advanceTimersByTime(10)
   }
   expect(log.list()).toEqual([
@@ -39,9 +39,9 @@ it('counts lines that differ only in their numbers as one, but tells members apa
 
 it('keeps the first warnings of the start permanently, and the latest ones for a day', () => {
   const { log, logger, texts } = open()
-  for (const letter of 'abcdefg') logger.warn(letter)
+  for (const letter of 'abcdefg') logger.warn({}, letter)
   log.endStartup()
-  for (const letter of 'hijklmnao') logger.warn(letter.repeat(letter === 'o' ? 600 : 1))
+  for (const letter of 'hijklmnao') logger.warn({}, letter.repeat(letter === 'o' ? 600 : 1))
   expect(texts().join('')).toBe(`bcdefahijklmn${'o'.repeat(500)}`)
   vi.advanceTimersByTime(DAY_MS)
   expect(log.list()).toMatchObject(Array.from('bcdefa', (text) => ({ text, startup: true })))

@@ -2,7 +2,7 @@
 // connections at shutdown.
 import type { Server } from 'node:http'
 import { createServer, Server as TcpServer, type AddressInfo, type Socket } from 'node:net'
-import type { FastifyBaseLogger } from 'fastify'
+import type { Logger } from '../../../node/ports.ts'
 import type { ResourceUsage } from '../../../api/json/diagnostics.ts'
 import { usageOf, type ClientIdentity } from '../../../api/usage.ts'
 import { containEvents } from '../../../lib/contain.ts'
@@ -29,7 +29,7 @@ export interface TrackedConnection {
 
 export interface ClientConnectionsOptions {
   readonly server: Server
-  readonly log: FastifyBaseLogger
+  readonly log: Logger
   readonly burst: AcceptBurst
   readonly watches: WatchConnections
   /** Returns the connection limit, which changes with the system's limit and the number of connections without TLS. */

@@ -4,7 +4,7 @@
 import { constants, randomBytes, type X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { Server as TlsServer, type TLSSocket } from 'node:tls'
-import type { FastifyBaseLogger } from 'fastify'
+import type { Logger } from '../../../node/ports.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import type { TlsCredentials } from '../../../tls/material.ts'
 import type { TrackedClient } from '../../tls/client-issuers.ts'
@@ -54,7 +54,7 @@ const isHandshake = (bytes: Buffer): boolean => bytes[0] === TLS_HANDSHAKE
 export class TlsAcceptor {
   readonly #tls: TlsServer
   readonly #options: HttpsOptions
-  readonly #log: FastifyBaseLogger
+  readonly #log: Logger
   readonly #onRequestTimeout: (socket: Socket) => void
   #credentials: TlsCredentials = {}
   /** The handshakes in progress, keyed by the underlying TCP socket. */
@@ -69,7 +69,7 @@ export class TlsAcceptor {
 
   constructor(
     options: HttpsOptions,
-    log: FastifyBaseLogger,
+    log: Logger,
     { onRequestTimeout, abort }: Pick<ClientConnectionsOptions, 'onRequestTimeout' | 'abort'>,
   ) {
     this.#options = options
