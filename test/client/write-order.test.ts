@@ -1,6 +1,5 @@
 // Every pair of methods that write a key is applied in the order of the calls, although the first is not awaited.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { KeyvQuorate } from '../../src/client/adapters/keyv.ts'
 import { quorateDriver } from '../../src/client/adapters/unstorage.ts'
 import { op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
@@ -22,11 +21,9 @@ const WRITES = {
   txn: ({ client }, text) => client.txn().then(op.put(KEY, text)).commit(),
   transaction: ({ client }, text) => client.transaction((tx) => tx.put(KEY, text)),
   settings: ({ settings }, text) => settings.set({ n: Number(text) }),
-  keyv: ({ client }, text) => new KeyvQuorate(client, { prefix: '' }).set(KEY, text),
   unstorage: ({ client }, text) => quorateDriver({ client, prefix: '' }).setItem(KEY, text),
   delete: ({ client }) => client.delete(KEY),
   deleteRange: ({ client }) => client.deleteRange({ prefix: KEY }),
-  'keyv.clear': ({ client }) => new KeyvQuorate(client, { prefix: KEY }).clear(),
 }
 
 let cluster

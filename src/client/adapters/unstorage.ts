@@ -7,7 +7,7 @@ import { deletePrefix } from './delete-prefix.ts'
 interface CommonOptions {
   /** The prefix that the adapter adds to each of its keys. Default: `storage/`. */
   readonly prefix?: string
-  /** A namespace under the prefix, as in other unstorage drivers. */
+  /** A path under the prefix, as in other unstorage drivers: the base `a` includes the items of the base `a:b`. */
   readonly base?: string
   /** Default TTL of items, in seconds. */
   readonly ttl?: number
@@ -85,7 +85,11 @@ export function quorateDriver(options: StorageDriverOptions | StorageDriverSetti
       for await (const { key } of client.list({ prefix: prefix + base, keysOnly: true })) keys.push(ownKey(key))
       return keys
     },
-    clear: (base = '') => deletePrefix(client, prefix + base),
+    clear: async (base = '') => {
+      if (prefix + base === '')
+        throw new TypeError('clear() would delete every key; give the driver a prefix or a base.')
+      await deletePrefix(client, prefix + base)
+    },
     watch: async (callback) => {
       // unstorage calls this only once, even if it rejects. During an outage it therefore resolves when that has been
       // reported, and each key is reported as updated once the cluster is available.

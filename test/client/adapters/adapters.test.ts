@@ -1,8 +1,8 @@
 // Tests the Keyv and unstorage adapters, both directly and through the real libraries.
 import { Keyv } from 'keyv'
-import { Keyv as Keyv6, KeyvBridgeAdapter } from 'keyv6'
+import { Keyv as Keyv6 } from 'keyv6'
 import { createStorage } from 'unstorage'
-import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import { KeyvQuorate } from '../../../src/client/adapters/keyv.ts'
 import { quorateDriver } from '../../../src/client/adapters/unstorage.ts'
 import { op } from '../../../src/client/index.ts'
@@ -23,10 +23,10 @@ beforeAll(async () => {
 afterAll(() => cluster.close())
 
 test('the Keyv store honors TTLs and clears only its own namespace', async () => {
-  const store = new KeyvQuorate(client)
+  const [store, other] = ['a', 'b'].map((namespace) => Object.assign(new KeyvQuorate(client), { namespace }))
   await store.set('a:1', 'one', 60_000)
   await store.set('a:2', 'two')
-  await store.set('b:1', 'other')
+  await other.set('b:1', 'other')
   expect(await store.getMany(['a:1', 'a:2', 'a:3'])).toEqual(['one', 'two', undefined])
   expect(await collect(store.iterator('a'))).toEqual([
     ['a:1', 'one'],
@@ -34,11 +34,10 @@ test('the Keyv store honors TTLs and clears only its own namespace', async () =>
   ])
   await cluster.advance('61s')
   expect([await store.has('a:1'), await store.has('a:2')]).toEqual([false, true])
-  expect([await store.delete('a:1'), await store.deleteMany(['a:1', 'b:1'])]).toEqual([false, true])
-  await store.set('b:1', 'other')
-  store.namespace = 'a'
+  expect([await store.delete('a:1'), await other.deleteMany(['b:2', 'b:1'])]).toEqual([false, true])
+  await other.set('b:1', 'other')
   await store.clear()
-  expect([await store.get('a:2'), await store.get('b:1')]).toEqual([undefined, 'other'])
+  expect([await store.get('a:2'), await other.get('b:1')]).toEqual([undefined, 'other'])
 })
 
 test('the unstorage driver stores text and bytes with TTLs, and reports all changes', async () => {
@@ -73,33 +72,6 @@ test.each([true, false])('Keyv keeps namespaces apart with useKeyPrefix %s', asy
   expect(await open('sessions').has('42')).toBe(false)
 })
 
-test('Keyv reads, replaces and deletes keys that release 0.3.0 stored without their namespace', async () => {
-  for (const key of ['a', 'b']) await client.put(`old/${key}`, '{"value":"old"}')
-  const keyv = keyvOf('old/', { useKeyPrefix: false })
-  expect(await keyv.getMany(['a', 'b'])).toEqual(['old', 'old'])
-  await keyv.set('a', 'new')
-  expect([await keyv.get('a'), await keyv.delete('b')]).toEqual(['new', true])
-  await keyv.clear()
-  expect(await client.count({ prefix: 'old/' })).toBe(0)
-})
-
-test('a store shared by two namespaces warns and rejects clear(), but one Keyv may change its namespace', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
-  const renamed = keyvOf('renamed/', {})
-  renamed.namespace = 'other'
-  await renamed.set('a', 1)
-  await renamed.clear()
-  expect([await renamed.get('a'), warn.mock.calls.length]).toEqual([undefined, 0])
-  const store = new KeyvQuorate(client, { prefix: 'shared/' })
-  const [users, sessions] = ['users', 'sessions'].map((namespace) => keyvOf('', { store, namespace }))
-  expect(warn).toHaveBeenCalledOnce()
-  warn.mockRestore()
-  await users.set('42', 'user')
-  await sessions.set('42', 'session')
-  await expect(users.clear()).rejects.toThrow('several namespaces')
-  expect([await users.get('42'), await sessions.get('42')]).toEqual(['user', 'session'])
-})
-
 test('clear() deletes more keys than fit into one revision', async () => {
   for (let part = 0; part < 401; part++) {
     const steps = Array.from({ length: 125 }, (_, at) => op.put(`many/${part}-${at}`, ''))
@@ -122,6 +94,13 @@ test('unstorage honors base and ttl', async () => {
   expect([await shop.getItem('brief'), await blog.getItem('brief')]).toEqual([{ n: 1 }, null])
   await cluster.advance('61s')
   expect(await shop.getKeys()).toEqual(['lasting'])
+})
+
+test('clear() rejects if it would delete every key of the store', async () => {
+  await client.put('other', '1')
+  await expect(createStorage({ driver: quorateDriver({ client, prefix: '' }) }).clear()).rejects.toThrow('a prefix')
+  await expect(keyvOf('', { namespace: undefined }).clear()).rejects.toThrow('a prefix')
+  expect(await client.get('other')).toBeDefined()
 })
 
 const creating = (options) => () => quorateDriver(options)
@@ -196,16 +175,4 @@ test.each([
   await shop.clear()
   expect([await shop.has('a'), await mail.get('a')]).toEqual([false, 3])
   expect([await mail.delete('a'), await mail.delete('a')]).toEqual([true, false])
-})
-
-const newStore = () => new KeyvQuorate(client, { prefix: 'both/' })
-
-test('Keyv 6 reads the entries of Keyv 5 only with its separator, and clears all without a namespace', async () => {
-  const old = new Keyv({ store: newStore() })
-  await old.set('a', { n: 1 })
-  const store = new KeyvBridgeAdapter(newStore(), { namespaceSeparator: ':' })
-  expect(await new Keyv6({ store, namespace: 'keyv' }).get('a')).toEqual({ n: 1 })
-  expect(await new Keyv6({ store: newStore(), namespace: 'keyv' }).get('a')).toBeUndefined()
-  await new Keyv6({ store: newStore() }).clear()
-  expect(await old.get('a')).toBeUndefined()
 })

@@ -3,10 +3,12 @@
 import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { Keyv } from 'keyv'
 import { expect, onTestFinished, test } from 'vitest'
+import { KeyvQuorate } from '../../../src/client/adapters/keyv.ts'
 import { Client } from '../../../src/client/index.ts'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
-import { unrunBlock } from '../../support/docs/page.ts'
+import { blocksOf, readPage, unrunBlock } from '../../support/docs/page.ts'
 import { programFor } from '../../support/programs.ts'
 import { BIN, LOCAL, RealCluster } from '../../support/real-cluster.ts'
 import { ROOT } from '../../support/releases.ts'
@@ -58,6 +60,22 @@ async function start(nodes = 1) {
   const directory = temporaryDirectory()
   return { cluster, client, content, directory, sh: shellFor(cluster.nodes[0], directory) }
 }
+
+test("the changelog's command copies only the Keyv entries without a namespace", async (context) => {
+  programFor(context, 'jq')
+  const { client, sh } = await start()
+  const pages = new Keyv({ store: new KeyvQuorate(client), namespace: 'pages', useKeyPrefix: false })
+  for (const key of ['home', 'user:1', 'newer', 'login:ada']) await client.put(`keyv/${key}`, '{"value":"old"}')
+  await client.put('keyv/brief', '{"value":"old"}', { ttlMs: 600_000 })
+  await pages.set('newer', 'new')
+  expect(await pages.get('home')).toBeUndefined()
+  await succeeds(sh(blocksOf(readPage('CHANGELOG.md')).find(({ text }) => text.includes('keyv.jsonl')).text))
+  const entries = {}
+  for await (const [key, value] of pages.iterator(undefined)) entries[key] = value
+  expect(entries).toEqual({ brief: 'old', home: 'old', newer: 'new', 'user:1': 'old' })
+  expect((await client.get('keyv/pages:brief')).ttlMs).toBeLessThanOrEqual(600_000)
+  expect(await client.count({ prefix: 'keyv/' })).toBe(9)
+}, 60_000)
 
 /** The command rejects a file without this object, so each invalid one needs it too. */
 const LIMITS = 'checkout:\n  limits:\n    north: 9\n'
