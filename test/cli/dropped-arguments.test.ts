@@ -127,7 +127,7 @@ it.each([
   'import a --key64',
   'import a --replace',
   'import a --no-follow',
-  'import --from-etcd a --etcd-ca=ca.pem',
+  'import --from-etcd http://a --etcd-ca=ca.pem',
   'elect a --observe --ttl=15s',
   'elect a --observe -- COMMAND',
   'auth init --token-file=a',

@@ -1,7 +1,12 @@
 // Unit tests for the etcd import: parsing endpoints, and reassembling revisions from watch responses.
+import { rootCertificates } from 'node:tls'
 import { describe, expect, test } from 'vitest'
+import { connectionConfigOf } from '../../src/cli/from-etcd/connection-config.ts'
 import { etcdEndpoints } from '../../src/cli/from-etcd/etcd-options.ts'
 import { RevisionReader } from '../../src/cli/from-etcd/revision-reader.ts'
+
+const originsOf = (text, options = {}) =>
+  connectionConfigOf({ fromEtcd: etcdEndpoints(text), ...options }, 1, false).endpoints
 
 test.each([
   ['http://10.0.0.1:2379', ['http://10.0.0.1:2379']],
@@ -9,7 +14,15 @@ test.each([
   ['http://a,https://b,http://c:80', ['http://a:2379', 'https://b:2379', 'http://c']],
   ['localhost:2379,localhost', ['http://localhost:2379']],
   ['[::1]:2379', ['http://[::1]:2379']],
-])('parses %s', (text, endpoints) => expect(etcdEndpoints(text)).toEqual(endpoints))
+])('parses %s', (text, endpoints) => expect(originsOf(text)).toEqual(endpoints))
+
+test('with a CA, an endpoint without a scheme uses HTTPS', () => {
+  expect(originsOf('a,b:80,http://c', { etcdCa: rootCertificates[0] })).toEqual([
+    'https://a:2379',
+    'https://b:80',
+    'http://c:2379',
+  ])
+})
 
 test.each(['', ',', 'a b', 'ftp://a', 'http://a/v3', 'http://user:secret@a'])('rejects %j', (text) =>
   expect(() => etcdEndpoints(text)).toThrow(/such as http|--etcd-user/),

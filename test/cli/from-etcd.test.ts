@@ -368,7 +368,11 @@ test('verifies etcd against its CA, and presents a client certificate', async ()
   const refused = await copied('--etcd-ca', ca, '--timeout', '300ms')
   expect(refused).toMatchObject({ stderr: expect.stringContaining('certificate'), exitCode: 5 })
   const shown = ['--etcd-ca', ca, '--etcd-cert', cert, '--etcd-key', key]
-  expect(await copied(...shown)).toMatchObject({ stderr: PREFIX_WARNING, exitCode: 0 })
+  // Without a scheme, these flags select HTTPS.
+  expect(await once('tls/', '--from-etcd', `127.0.0.1:${port}`, ...shown)).toMatchObject({
+    stderr: PREFIX_WARNING,
+    exitCode: 0,
+  })
   expect(await content('tls/')).toEqual({ a: '1' })
   rmSync(directory, { recursive: true })
 })

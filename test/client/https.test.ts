@@ -91,6 +91,21 @@ describe('a client with https endpoints', () => {
     })
   })
 
+  it('uses HTTPS for an address without a scheme, also when a call names it', async () => {
+    const address = `127.0.0.1:${(await serve()).port}`
+    const client = open(address, { ca: authority.cert })
+    expect(client.endpoints).toEqual([`https://${address}`])
+    await client.status(address)
+    expect(open(address).endpoints).toEqual([`http://${address}`])
+    expect(open(`http://${address}`, { ca: authority.cert }).endpoints).toEqual([`http://${address}`])
+  })
+
+  it.each([{}, { ca: undefined }])('never falls back to plain HTTP with the TLS options %o', async (tls) => {
+    const { port, node } = await listenApp()
+    expect(String(await failureOf(open(`127.0.0.1:${port}`, tls, 300)))).toContain('Use http://')
+    expect(node.writes).toEqual([])
+  })
+
   it('presents its certificate, and picks up a new one without a restart', async () => {
     const { port } = await serve({ needsClientCertificate: true, credentials: { ...issue(), ca: clients.cert } })
     const folder = mkdtempSync(join(tmpdir(), 'quorate-https-'))

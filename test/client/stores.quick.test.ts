@@ -36,6 +36,17 @@ describe('client.store', () => {
     expect(transport.requests.at(-1)!.headers['authorization']).toBe('Bearer of-orders')
   })
 
+  test.each([
+    ['n1:7700', ['https://n1:7800']],
+    ['n1:7700,http://n2:7700', ['https://n1:7800', 'http://n2:7800']],
+  ])('uses HTTPS for %s if its options add tls', async (endpoints, expected) => {
+    const { client } = open(
+      json(() => at('orders', 100)),
+      { endpoints },
+    )
+    expect((await client.store('orders', { tls: {} })).endpoints).toEqual(expected)
+  })
+
   test('waits while the store is bootstrapping, until the timeout', async () => {
     let polls = 0
     const { client } = open(json(() => at('orders', 100, ++polls === 3 ? 'running' : 'bootstrapping')))

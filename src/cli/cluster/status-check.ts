@@ -89,8 +89,10 @@ export const probeReadiness = (endpoint: string, timeoutMs: number): Promise<Rea
 
 function probe(url: string, timeoutMs: number, read: typeof readinessOf): Promise<Readiness> {
   return new Promise((resolve) => {
-    const fail = (error: Error): void =>
-      resolve({ isReady: false, text: error.message || String(error), report: undefined })
+    const fail = (error: NodeJS.ErrnoException): void => {
+      const advice = error.code === 'EPROTO' ? '. Use http:// if this port does not use TLS' : ''
+      resolve({ isReady: false, text: (error.message.trim() || String(error)) + advice, report: undefined })
+    }
     const signal = AbortSignal.timeout(timeoutMs)
     signal.addEventListener('abort', () => fail(new Error(`no response within ${timeoutMs} ms`)))
     const request = url.startsWith('https:') ? requestHttps : requestHttp

@@ -1,7 +1,6 @@
 // Checks that an advertised URL may receive the command's token. The rules are those of the client's discovery, which
 // runs in the background and does not report why it skips an address.
 import { identityRequest, type ServerIdentity } from '../../client/connection/discovery.ts'
-import { parseEndpoints } from '../../client/connection/endpoint-address.ts'
 import { UndiciTransport } from '../../client/connection/undici-transport.ts'
 import { ClientError } from '../../client/index.ts'
 import { openCore } from '../../client/open-core.ts'
@@ -29,7 +28,7 @@ export async function verifyAdvertised(
   }
 }
 
-const usesHttps = (urls: readonly string[]): boolean => parseEndpoints(urls).every((url) => url.startsWith('https:'))
+const usesHttps = (urls: readonly string[]): boolean => urls.every((url) => url.startsWith('https:'))
 
 const unusable = (message: string): ClientError =>
   new ClientError('UNAVAILABLE', message, { outcome: 'not-applied', retryable: false })

@@ -5,7 +5,7 @@ import { readSecretFileSync } from '../../secret-files.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { adviceByCode } from '../../client/connection/tls-advice.ts'
 import { ClientTls } from '../../client/connection/tls.ts'
-import type { EtcdOptions } from './etcd-options.ts'
+import { etcdOrigin, type EtcdOptions } from './etcd-options.ts'
 
 export interface EtcdConnectionConfig {
   /** For example `http://127.0.0.1:2379`. */
@@ -28,7 +28,9 @@ export const connectionConfigOf = (
   patienceMs: number,
   isPatient: boolean,
 ): EtcdConnectionConfig => ({
-  endpoints: options.fromEtcd,
+  endpoints: [
+    ...new Set(options.fromEtcd.map((at) => etcdOrigin(at, (options.etcdCa ?? options.etcdCert) !== undefined))),
+  ],
   tls: tlsOf(options),
   user: userOf(options),
   timeoutMs: patienceMs,

@@ -21,19 +21,19 @@ export interface EtcdOptions {
 const PORT = 2379
 const EXPECTED = 'It must be a comma-separated list of etcd endpoints, such as http://10.0.0.1:2379.'
 
-/** Parses a comma-separated list of endpoints into origins. The scheme and port are optional. */
+/** Splits and validates a comma-separated list of endpoints. The scheme and port are optional. */
 export function etcdEndpoints(text: string): string[] {
   const endpoints = unquoted(text)
     .split(',')
     .map((each) => each.trim())
     .filter((each) => each !== '')
-    .map(originOf)
   if (endpoints.length === 0) throw new InvalidArgumentError(EXPECTED)
-  return [...new Set(endpoints)]
+  for (const endpoint of endpoints) etcdOrigin(endpoint, false)
+  return endpoints
 }
 
-function originOf(text: string): string {
-  const whole = /^[a-z]+:\/\//i.test(text) ? text : `http://${text}`
+export function etcdOrigin(text: string, hasTls: boolean): string {
+  const whole = /^[a-z]+:\/\//i.test(text) ? text : `${hasTls ? 'https' : 'http'}://${text}`
   if (parseUrl(whole) === undefined) throw new InvalidArgumentError(EXPECTED)
   const url = new URL(whole)
   if (url.username !== '') throw new InvalidArgumentError('Specify the user with --etcd-user, not in the address.')
@@ -60,6 +60,11 @@ export const withEtcdOptions = (command: Command): Command =>
     .option('--replace', 'with --from-etcd: overwrite keys that other clients have changed in this store')
     .addOption(withVariable(new Option('--etcd-user <NAME>', 'etcd user name, or NAME:PASSWORD'), 'ETCDCTL_USER'))
     .option('--etcd-password-file <FILE>', 'file that contains the password (or set ETCDCTL_PASSWORD)')
-    .addOption(withVariable(new Option('--etcd-ca <FILE>', 'CA certificate for verifying etcd'), 'ETCDCTL_CACERT'))
+    .addOption(
+      withVariable(
+        new Option('--etcd-ca <FILE>', 'CA certificate for verifying etcd; makes HTTPS the default'),
+        'ETCDCTL_CACERT',
+      ),
+    )
     .addOption(withVariable(new Option('--etcd-cert <FILE>', 'client certificate for etcd'), 'ETCDCTL_CERT'))
     .addOption(withVariable(new Option('--etcd-key <FILE>', 'private key for --etcd-cert'), 'ETCDCTL_KEY'))

@@ -139,7 +139,7 @@ export const withConnectionOptions = (command: Command, timeoutOf = TIMEOUT, tim
   command
     .addOption(
       withVariable(
-        new Option('--endpoints <URLS>', 'comma-separated node URLs or HOST:PORT; any node can serve any request'),
+        new Option('--endpoints <URLS>', 'comma-separated node URLs, or HOST:PORT (HTTPS with --ca or --cert)'),
         'QUORATE_ENDPOINTS',
       )
         .default(DEFAULT_ENDPOINTS, DEFAULT_ENDPOINTS.join(','))
@@ -166,6 +166,11 @@ export const withConnectionOptions = (command: Command, timeoutOf = TIMEOUT, tim
       ),
     )
     .option('--json', 'print results and errors as JSON')
+    .hook('preAction', () => {
+      const { endpoints: given, ca, cert } = command.opts<CommonOptions>()
+      if (given !== DEFAULT_ENDPOINTS)
+        command.setOptionValue('endpoints', parseEndpoints(given, (ca ?? cert) !== undefined))
+    })
 
 /**
  * Binds an option to an environment variable. As for `serve`, an empty variable counts as unset, because shells and
@@ -277,9 +282,11 @@ function timeout(text: string): number {
   return ms
 }
 
+/** Only validates, because the default scheme depends on options that may follow. */
 function endpoints(text: string): string[] {
   try {
-    return parseEndpoints(unquoted(text))
+    parseEndpoints(unquoted(text), false)
+    return unquoted(text).split(',')
   } catch (error) {
     if (error instanceof ClientError) throw new InvalidArgumentError(`${error.message}.`)
     throw error

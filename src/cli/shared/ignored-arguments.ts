@@ -55,7 +55,7 @@ const MODES: readonly CommandMode[] = [
   {
     commands: ['import'],
     text: 'on http:// endpoints',
-    isChosen: ({ fromEtcd }) => !String(fromEtcd).includes('https://'),
+    isChosen: ({ fromEtcd }) => Array.isArray(fromEtcd) && fromEtcd.every((url: string) => /^http:\/\//i.test(url)),
     ignores: '--etcd-ca --etcd-cert --etcd-key',
   },
   {

@@ -29,6 +29,11 @@ export async function findStores(
   const { timing, endpoints, store } = core.context
   const stores = new ClientStores(core)
   const deadline = timing.deadline(timeoutMs)
+  // The store's options may add `tls`, so it may need HTTPS at an address where the client of `main` uses HTTP.
+  const forStore = (url: string): string => {
+    const secure = url.replace(/^http:/, 'https:')
+    return configured.includes(secure) || configured.every((each) => each.startsWith('https:')) ? secure : url
+  }
   do {
     const locations = locationsOf(await stores.locate(name, { timeoutMs: deadline.stepMs, signal }))
     checkSharding(name, locations, isSharded)
@@ -40,8 +45,8 @@ export async function findStores(
     if (locations.every(({ phase }) => phase === 'running')) {
       // A client never verifies or removes its configured endpoints, so discovered addresses are passed on only if all
       // configured ones are failing.
-      const isUsable = endpoints.all.some(({ url, failuresInRow }) => failuresInRow === 0 && configured.includes(url))
-      const urls = isUsable ? configured : endpoints.all.map(({ url }) => url)
+      const isUsable = endpoints.all.some((one) => one.failuresInRow === 0 && configured.includes(forStore(one.url)))
+      const urls = isUsable ? configured : endpoints.all.map(({ url }) => forStore(url))
       // Nodes of 0.4.0 do not name their store, but only `main` can locate others.
       store.identity ??= { name: MAIN_STORE }
       return locations.map((location) => expectedStore(location, urls, () => stores.locate(location.name)))
