@@ -327,13 +327,18 @@ describe('the client', () => {
     expect(paths.length).toBeLessThanOrEqual(14)
   })
 
-  test('ignores the members of another cluster while its own responds', async () => {
-    const client = await following()
-    for (const name of ['a', 'b', 'c']) {
-      const [own, other] = [node(name), node(name, { clusterId: 'two' })]
-      network[url(name)] = (request) => (name === 'c' && request.path === '/version' ? own : other)(request)
+  test('ignores the members of another cluster', async () => {
+    const label = (name, id) => {
+      const respond = network[url(name)]
+      network[url(name)] = async (request) => {
+        const response = await respond(request)
+        return { ...response, headers: { ...response.headers, 'quorate-store': `main ${id.repeat(16)}` } }
+      }
     }
-    join('d', url('d'), node('d', { clusterId: 'two' }))
+    for (const name of 'abc') label(name, '1')
+    const client = await following({ endpoints: ['a', 'b', 'c'].map(url) })
+    join('d')
+    for (const name of 'abcd') label(name, '2')
     await pass(3 * MINUTE)
     expect(client.endpoints).toEqual(['a', 'b', 'c'].map(url))
   })

@@ -82,8 +82,8 @@ describe('the leader', () => {
     expect(asked().at(-1)).toBe(url('a'))
   })
 
-  test('is followed in a re-created cluster that had no leader at first', async () => {
-    let id = 'old'
+  test('is followed in a restored cluster that had no leader at first', async () => {
+    let id = '0000000000000001'
     for (const [at, node] of Object.entries(nodes))
       nodes[at] = async (request) => {
         const response = await node(request)
@@ -93,7 +93,7 @@ describe('the leader', () => {
     await client.get('k')
     Object.assign(cluster, { leader: undefined, term: 6 })
     await client.get('k')
-    id = 'new'
+    id = '0000000000000002'
     Object.assign(cluster, { leader: 'a', term: 1 })
     const told: unknown[] = []
     client.on('leader', ({ name }) => told.push(name))

@@ -280,7 +280,7 @@ describe('large pages', () => {
     let pages = 0
     const replaced = async (request, send) => {
       const response = await send(request)
-      const id = (pages++ === 0 ? '1' : '2').repeat(16)
+      const id = (pages++ === 0 ? '1' : '2').padStart(16, '0')
       return {
         ...response,
         headers: { ...response.headers, 'quorate-store': formatStoreIdentity({ name: 'main', id }) },

@@ -1,12 +1,15 @@
 // What mirrors, watches, scans and observers deliver when the store has changed while they were disconnected.
 import { PassThrough } from 'node:stream'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { parseStoreIdentity } from '../../src/api/store-identity.ts'
 import { Client } from '../../src/client/index.ts'
 import { setIssuer } from '../../src/client/errors/issuer.ts'
 import { FakeTransport, problemResponse } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 const ENDPOINT = 'http://n1:7700'
+/** Stores of one lineage, which a client follows. */
+const [FIRST, SECOND, THIRD] = [1, 2, 3].map((nth) => `main 000000000000000${nth}`)
 
 /** A node that serves `pages` in order, and on whose latest stream the test sends the events. */
 function open(...pages) {
@@ -34,7 +37,7 @@ function open(...pages) {
     client,
     clock,
     transport,
-    store: 'main 1',
+    store: FIRST,
     revision: 9,
     respond: (document) => ({ status: 200, headers: headers('json'), body: Buffer.from(JSON.stringify(document)) }),
     /** The revision from which each stream was requested. */
@@ -116,16 +119,16 @@ describe('a mirror', () => {
   test('notices other contents at the same revisions in a store that was created again', async () => {
     const entries = [entry('a', 2, { value: 'w' }), entry('b', 3, { contentType: 'text/html' }), entry('c', 4)]
     const { node, mirror, changes } = await mirrored(page(4, entries))
-    node.store = 'main 2'
+    node.store = SECOND
     await node.disconnect()
     expect(changes.map(([key]) => key)).toEqual(['a', 'b'])
     expect([mirror.get('a').text(), mirror.revision, node.revisions().at(-1)]).toEqual(['w', 4, 5])
   })
 
   test.each([
-    ['another ID', 'main 2', 5],
+    ['another ID', SECOND, 5],
     ['no ID yet', 'main', 5],
-    ['a lower revision', 'main 1', 4],
+    ['a lower revision', FIRST, 4],
   ])('is listed again by refresh if the store has %s', async (_, store, revision) => {
     const history = { revision, historyFrom: 0, changes: [], more: false }
     const listing = page(revision, [entry('new', 2)])
@@ -222,8 +225,8 @@ describe('a mirror is current', () => {
 
 describe('in a store that was created again', () => {
   // A node of 0.4.0 sends no identity, and a node of a new store has no ID yet.
-  const PAIRS = [undefined, 'main', 'main 1'].flatMap((before) =>
-    [undefined, 'main', 'main 2'].map((after) => [before, after]),
+  const PAIRS = [undefined, 'main', FIRST].flatMap((before) =>
+    [undefined, 'main', SECOND].map((after) => [before, after]),
   )
 
   test.each(PAIRS)('a mirror of %s lists %s again, even at a higher revision', async (before, after) => {
@@ -259,15 +262,15 @@ describe('in a store that was created again', () => {
   test('a watch fails if it learned the ID of the first store only from a progress event', async () => {
     const node = Object.assign(open(), { store: 'main' })
     const seen = collect(node.client.watch({ revision: 7 }), ({ key }) => key)
-    await node.send({ event: 'progress', revision: 9, store: 'main 1' })
-    node.store = 'main 2'
+    await node.send({ event: 'progress', revision: 9, store: FIRST })
+    node.store = SECOND
     await node.disconnect()
     expect(seen).toEqual(['COMPACTED'])
   })
 
   test('diff does not continue with a page of it', async () => {
     const last = { from: { revision: 1 }, to: { revision: 9 }, keys: [] }
-    const node = open({ ...last, cursor: 'next' }, () => ((node.store = 'main 2'), node.respond(last)))
+    const node = open({ ...last, cursor: 'next' }, () => ((node.store = SECOND), node.respond(last)))
     await expect(node.client.diff({ prefix: '' }, { since: 1 })).rejects.toMatchObject({ code: 'COMPACTED' })
   })
 
@@ -275,7 +278,7 @@ describe('in a store that was created again', () => {
     const last = { revision: 9, to: { revision: 1 }, keys: [], skipped: [] }
     const node = open({ ...last, cursor: 'next' }, last)
     await node.client.revert({ prefix: '' }, { to: 1 })
-    expect(node.transport.requests.map(({ headers }) => headers['quorate-store'])).toEqual([undefined, 'main 1'])
+    expect(node.transport.requests.map(({ headers }) => headers['quorate-store'])).toEqual([undefined, FIRST])
   })
 
   test('a fenced write is not sent while it has no ID', async () => {
@@ -283,7 +286,7 @@ describe('in a store that was created again', () => {
     await node.client.page({ prefix: '' })
     node.store = 'main'
     await node.client.page({ prefix: '' })
-    const fence = setIssuer({ name: 'l', token: 1 }, { name: 'main', id: '1' })
+    const fence = setIssuer({ name: 'l', token: 1 }, parseStoreIdentity(FIRST))
     const failure = node.client.put('k', 'v', { fence }).catch((error) => error)
     await node.pass(6_000)
     expect(await failure).toMatchObject({ code: 'NOT_READY', outcome: 'not-applied' })
@@ -293,12 +296,12 @@ describe('in a store that was created again', () => {
   test('lastRevision forgets a store whose ID was never known', async () => {
     const node = Object.assign(open(page(9, []), page(3, [])), { store: 'main' })
     await node.client.page({ prefix: '' })
-    Object.assign(node, { store: 'main 2', revision: 3 })
+    Object.assign(node, { store: SECOND, revision: 3 })
     await node.client.page({ prefix: '' })
     expect(node.client.lastRevision).toBe(3)
   })
 
-  test.each(['main', 'main 2'].flatMap((store) => ['list', 'history'].map((method) => [method, store])))(
+  test.each(['main', SECOND].flatMap((store) => ['list', 'history'].map((method) => [method, store])))(
     '%s does not continue with a page of %s',
     async (method, store) => {
       const pages = ['next', undefined].map((cursor) => Object.assign(page(9, [], cursor), { changes: [] }))
@@ -339,7 +342,7 @@ describe('a watch', () => {
   test('ignores a node that does not know its store, and fails if the leader does not know it either', async () => {
     const ofLeader = () => {
       const response = node.respond(page(9, []))
-      return { ...response, headers: { ...response.headers, 'quorate-store': 'main 1' } }
+      return { ...response, headers: { ...response.headers, 'quorate-store': FIRST } }
     }
     const node = open(ofLeader, page(9, []))
     const seen = collect(node.client.watch({ revision: 7 }), ({ key }) => key)
@@ -354,8 +357,8 @@ describe('a watch', () => {
 })
 
 test.each([
-  ['main 1', ['a', 'b']],
-  ['main 2', ['a', 'COMPACTED']],
+  [FIRST, ['a', 'b']],
+  [SECOND, ['a', 'COMPACTED']],
 ])('a scan that ends within a line and reconnects to %s yields %o', async (store, expected) => {
   const node = open()
   const seen = collect(node.client.scan({ prefix: '' }), ({ key }) => key)
@@ -375,7 +378,7 @@ test('an observer never repeats a leader or returns to an earlier one, except in
   await node.disconnect()
   await node.send(leader(5, 'b'))
   expect(seen.splice(0)).toEqual(['5 a', '5 b', '6 b', undefined])
-  for (const store of ['main 2', 'main 3']) {
+  for (const store of [SECOND, THIRD]) {
     node.store = store
     await node.disconnect()
     await node.send(leader(1, 'c'), leader(1, 'c'))

@@ -1,8 +1,8 @@
-// Tests a client whose own nodes are down while another store rejects its token. That is all it sees of a restore that
-// has revoked the token, and of a restart beside a reused address.
+// Tests a client whose own nodes are down while a restored store rejects its token.
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
+import { inOneLineage, renameStores } from '../support/store-identity.ts'
 
 const NODES = ['n1', 'n2', 'n3']
 const QUIET = { onProblem() {} }
@@ -21,6 +21,8 @@ async function start() {
   onTestFinished(() => cluster.close())
   const other = await cluster.createStore('other')
   expect(await outcomeOf(enforce(other.endpoints))).toBeUndefined()
+  const renamed = renameStores(inOneLineage)
+  onTestFinished(() => renamed[Symbol.dispose]())
   const client = new Client({ endpoints: [...cluster.endpoints, other.endpoints[0]], token: 'example-only' })
   await outcomeOf(client.put('key', '1'))
 

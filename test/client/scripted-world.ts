@@ -152,7 +152,7 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     /** A proxy removes these headers, or an older node does not send them. */
     missingHeaders: [] as string[],
     /** The name and ID of the store. */
-    store: 'main 1',
+    store: 'main 0000000000000001',
     reconnectWindowMs: 0,
     hasHeartbeats: true,
     heartbeatMs: 5_000,

@@ -1,6 +1,8 @@
 // The transactions of one client share their reads, but still read one revision each, and take turns at a hot key.
 import { expect, test } from 'vitest'
 import { decodeBatchResponse, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
+import { successorId } from '../../src/api/store-identity.ts'
+import { issuerOf } from '../../src/client/errors/issuer.ts'
 import { recordedClient, times } from './recorded-client.ts'
 
 const increment = (client, key, onAttempt = () => {}) =>
@@ -108,11 +110,13 @@ const rewrite = (world, headers) =>
 
 test('transactions start again if a later read comes from another store', async () => {
   const world = await recordedClient()
+  const { id } = issuerOf(await world.other.lease({ ttlMs: 60_000 }))
+  const restored = { 'quorate-store': `main ${successorId(id, '0123456789abcdef')}` }
   let attempts = 0
   const read = async (tx) => {
     attempts++
     await tx.get('a')
-    rewrite(world, attempts === 2 ? { 'quorate-store': 'main 0123456789abcdef' } : {})
+    rewrite(world, attempts === 2 ? restored : {})
     await tx.get('b')
   }
   await world.settle(together(world.client, 2, read))

@@ -86,7 +86,7 @@ it('a retried renewal omits the leases that were given up meanwhile', async () =
 
 it.each([
   ['its lease has lapsed', (world) => world.block(14_000)],
-  ['the store was restored', (world) => (world.store = 'main 2')],
+  ['the store was restored', (world) => (world.store = 'main 0000000000000002')],
 ])('at a node that does not report keys, a registration writes again only after %s', async (_, fault) => {
   const world = scriptedWorld()
   const registration = world.client.keepRegistered('me', 'up', { onProblem() {} })

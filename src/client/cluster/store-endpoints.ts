@@ -49,7 +49,8 @@ export async function findStores(
       const urls = isUsable ? configured : endpoints.all.map(({ url }) => forStore(url))
       // Nodes of 0.4.0 do not name their store, but only `main` can locate others.
       store.identity ??= { name: MAIN_STORE }
-      return locations.map((location) => expectedStore(location, urls, () => stores.locate(location.name)))
+      const known = name === MAIN_STORE ? store.identity : undefined
+      return locations.map((location) => expectedStore(location, urls, () => stores.locate(location.name), known))
     }
     await pause(core.context, POLL_MS, signal)
   } while (deadline.leftMs >= POLL_MS)
@@ -62,9 +63,10 @@ export function expectedStore(
   location: StoreLocation,
   urls: readonly string[],
   locate: () => Promise<StoreLocation | ShardsLocation>,
+  identity = identityOf(location),
 ): ExpectedStore {
   const endpoints = urls.map((url) => withPortOffset(url, location.offset))
-  return new ExpectedStore(identityOf(location), endpoints, async () => identityOf(locationsOf(await locate())[0]!))
+  return new ExpectedStore(identity, endpoints, async () => identityOf(locationsOf(await locate())[0]!))
 }
 
 /** The id in the location of `main` is not the one that its nodes report. */

@@ -25,7 +25,7 @@ export class Discovery {
   readonly #run: Run
   readonly #mustVerify: boolean
   readonly #mustEncrypt: boolean
-  /** Members of other clusters are ignored as long as this one responds. */
+  /** The cluster that has listed the members. A restore changes its ID. */
   #clusterId: string | undefined
   /** The names of the members. Empty before the first response. */
   #members: readonly string[] = []
@@ -121,10 +121,7 @@ export class Discovery {
       this.#request(clusterRequest()),
       ...previouslyUsed.map((candidate) => this.#verify(candidate)),
     ])
-    if (cluster !== undefined) {
-      if (await this.#follows(cluster.clusterId)) this.#applyMembership(cluster)
-      else endpoints.leaveHome()
-    }
+    if (cluster !== undefined) this.#applyMembership(cluster)
     if (endpoints.lacksLeader || this.#unreached().length > 0) await this.#nameEndpoints()
     // Verify addresses one at a time, for a limited time. A host name that does not resolve can block one of the few
     // DNS threads that the whole process shares.
@@ -140,14 +137,6 @@ export class Discovery {
   get #isComplete(): boolean {
     const { all } = this.#context.endpoints
     return this.#candidates.every((candidate) => !this.#previouslyUsed.has(candidate) || all.includes(candidate))
-  }
-
-  /** A restore changes the cluster ID. So does a reused address, but then the known cluster still responds. */
-  async #follows(clusterId: string): Promise<boolean> {
-    if (this.#clusterId === undefined || clusterId === this.#clusterId) return true
-    const { all } = this.#context.endpoints
-    const identities = await Promise.all(all.map((endpoint) => this.#request(identityRequest(), endpoint)))
-    return identities.every((identity) => identity?.clusterId !== this.#clusterId)
   }
 
   #applyMembership({ clusterId, members }: ClusterStatus): void {

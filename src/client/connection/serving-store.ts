@@ -1,16 +1,23 @@
-// Decides what a response from another store means. An address may have passed to another cluster, and a client cannot
-// tell that from a restore. It therefore follows any store that serves it, with a warning, and avoids one that rejects
-// its token.
+// Keeps a client with the first store that serves it, and with the stores that are restored from the same original.
 //
-// If some endpoints reject the token and the rest are down, either the client's cluster is restarting or a restore has
-// revoked the token. Only time tells them apart, so calls report an outage at first, and later the rejection.
-import { formatStoreIdentity, isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
+// Each request names the store in `Quorate-Store`, so any other store rejects it before executing it. The rejection
+// names that store. If it is a successor, the request is sent again with its ID. Otherwise the endpoint is unavailable.
+//
+// A successor may have revoked the token. If some endpoints reject the token and the rest are down, the store that
+// accepts it may still return, so calls report an outage at first, and later the rejection.
+import {
+  formatStoreIdentity,
+  isOtherStore,
+  isSameLineage,
+  isSameStore,
+  type StoreIdentity,
+} from '../../api/store-identity.ts'
+import { MAIN_STORE } from '../../api/stores.ts'
 import { ClientError } from '../errors/client-error.ts'
-import { warn } from '../errors/warning.ts'
 import type { Endpoint } from './endpoints.ts'
 import { header, ResponseError, type AttemptFailure } from './responses.ts'
-import { storeIdentityOf, type ResponseHeaders } from './store-tracking.ts'
-import type { ClientClock } from './transport.ts'
+import { storeIdentityOf, type ExpectedStore, type ResponseHeaders } from './store-tracking.ts'
+import { TransportError, type ClientClock, type TransportRequest } from './transport.ts'
 
 export type ResponseHead = ResponseHeaders & { readonly status: number }
 
@@ -18,11 +25,11 @@ export interface RequestFacts {
   readonly endpoint: Endpoint
   /** The application does not see the response. */
   readonly isProbe: boolean
-  /** The application has chosen the endpoint. */
+  /** The application has chosen the endpoint, in order to inspect its node. That node may belong to any cluster. */
   readonly isPinned: boolean
   /** The endpoint had already rejected the token when the request was sent. */
   readonly isLastResort: boolean
-  /** Another store would respond without checking the token. */
+  /** The request is anonymous, or names the store of a fence. Another store would not check its token. */
   readonly skipsTokenCheck: boolean
 }
 
@@ -37,6 +44,11 @@ const RECENT_MS = 15_000
 export const isRejectedByOtherStore = (error: unknown): boolean =>
   error instanceof ClientError && error.code === 'UNAUTHENTICATED' && error.details['reason'] === 'other-store'
 
+const OTHER_CLUSTER = { reason: 'other-cluster' } as const
+
+export const isOtherCluster = (error: unknown): boolean =>
+  error instanceof ClientError && error.details['reason'] === OTHER_CLUSTER.reason
+
 export interface TokenRejection {
   readonly endpoint: Endpoint
   readonly failure: AttemptFailure
@@ -45,15 +57,45 @@ export interface TokenRejection {
 /** The last store that has served one of the client's requests. */
 export class ServingStore {
   readonly #clock: ClientClock
+  /** Set for an additional store. Its successor is whichever store `main` lists under its name. */
+  readonly #expected: ExpectedStore | undefined
   #identity: StoreIdentity | undefined
   #header: string | undefined
+  /** Describes the last endpoint that led to another cluster, unless the client's own has responded since. */
+  #foreign: string | undefined
   /** The rejections since the last response that may have come from the client's own store. */
   #rejected: { firstAtMs: number; lastAtMs: number; endpoint: Endpoint; message: string } | undefined
 
-  constructor(identity: StoreIdentity | undefined, clock: ClientClock) {
+  constructor(expected: ExpectedStore | undefined, clock: ClientClock) {
     this.#clock = clock
-    this.#identity = identity
-    this.#header = identity && formatStoreIdentity(identity)
+    this.#expected = expected?.identity.name === MAIN_STORE ? undefined : expected
+    this.#identity = expected?.identity
+    this.#header = expected && formatStoreIdentity(expected.identity)
+  }
+
+  /** Sends a request that only the client's store executes. `successor` is set when it is sent again. */
+  async send<T extends ResponseHead & { close?(): void }>(
+    request: TransportRequest,
+    facts: RequestFacts,
+    transmit: (request: TransportRequest) => Promise<T>,
+    successor?: StoreIdentity,
+  ): Promise<T> {
+    const store = successor ?? this.#identity
+    if (store?.id === undefined || facts.isPinned || facts.skipsTokenCheck) return transmit(request)
+    const headers = { ...request.headers, 'quorate-store': formatStoreIdentity(store) }
+    const response = await transmit({ ...request, headers })
+    const seen = response.status === 412 ? storeIdentityOf(response) : undefined
+    if (seen === undefined || !isOtherStore(seen, store)) return response
+    response.close?.()
+    if (this.#isForeign(seen)) throw this.#rejectForeign(facts.endpoint, seen, 'not-applied')
+    if (successor === undefined && !request.cancellation.isCancelled) return this.send(request, facts, transmit, seen)
+    throw new TransportError('not-sent', `the store at ${facts.endpoint.url} has changed`)
+  }
+
+  /** Adds the likely cause to a failure at another endpoint, such as a refused connection. */
+  explain(failure: AttemptFailure): AttemptFailure {
+    if (this.#foreign === undefined || failure.details !== undefined) return failure
+    return { ...failure, message: `${failure.message}, and ${this.#foreign}`, details: OTHER_CLUSTER }
   }
 
   /** Returns what a request that has failed since `startedMs` should report instead of an outage, if anything. */
@@ -74,10 +116,20 @@ export class ServingStore {
     if (text === undefined || text === this.#header) {
       endpoint.rejectsToken = false
       // A proxy's error page has no such header, and is no sign of the store.
-      if (text !== undefined) this.#rejected = undefined
+      if (text !== undefined) this.#rejected = this.#foreign = undefined
       return true
     }
     const seen = storeIdentityOf(response)!
+    if (this.#isForeign(seen)) {
+      if (request.isPinned) return false
+      // The request may have been sent before the store was known, or a proxy may have removed its header.
+      throw this.#rejectForeign(
+        endpoint,
+        seen,
+        response.status >= 400 && response.status < 500 ? 'not-applied' : 'unknown',
+      )
+    }
+    this.#foreign = undefined
     const isOther = isOtherStore(seen, this.#identity)
     if (!isOther) this.#rejected = undefined
     if (seen.id === undefined && !isOther) return true
@@ -93,15 +145,25 @@ export class ServingStore {
     }
     endpoint.rejectsToken = false
     this.#rejected = undefined
-    if (isProbe) return false
-    if (isOther)
-      warn(
-        `the client has moved to another store, from "${this.#header}" to "${text}" at ${endpoint.url}. ` +
-          'Unless the store was restored or created again, the endpoints lead to different clusters; correct them',
-      )
+    // Discovery supplies the ID if the client's only responses came from a cluster that had not chosen it yet.
+    if (isProbe && this.#identity?.id !== undefined) return false
     this.#identity = seen
     this.#header = text
     return true
+  }
+
+  #isForeign(seen: StoreIdentity): boolean {
+    if (!isOtherStore(seen, this.#identity)) return false
+    return !(this.#expected ? isSameStore(seen, this.#expected.identity) : isSameLineage(seen, this.#identity!))
+  }
+
+  #rejectForeign(endpoint: Endpoint, seen: StoreIdentity, outcome: AttemptFailure['outcome']): ResponseError {
+    // If `main` lists that store now, a retry succeeds.
+    this.#expected?.locate().catch(() => {})
+    this.#foreign =
+      `${endpoint.url} belongs to another cluster: its store is "${formatStoreIdentity(seen)}", not "${this.#header}". ` +
+      'Correct the endpoints, or restart the application if its cluster was wiped or replaced'
+    return unavailable(endpoint, { message: this.#foreign, outcome, details: OTHER_CLUSTER })
   }
 
   /** Throws as long as another endpoint may accept the token. A client waits only for a store that has served it. */
@@ -111,14 +173,15 @@ export class ServingStore {
     this.#rejected = { firstAtMs: this.#rejected?.firstAtMs ?? nowMs, lastAtMs: nowMs, endpoint, message }
     if (isPinned || all.every(({ rejectsToken }) => rejectsToken)) return
     if (isLastResort && this.#identity?.id === undefined) return
-    // Its node may have the same name as the leader of the client's own cluster.
-    if (!endpoint.isProvisional) endpoint.name = undefined
-    throw new ResponseError({
-      kind: 'NOT_READY',
-      code: 'UNAVAILABLE',
-      outcome: 'not-applied',
-      retryable: true,
-      message,
-    })
+    throw unavailable(endpoint, { message, outcome: 'not-applied' })
   }
+}
+
+function unavailable(
+  endpoint: Endpoint,
+  facts: Pick<AttemptFailure, 'message' | 'outcome' | 'details'>,
+): ResponseError {
+  // Its node may have the same name as the leader of the client's own cluster.
+  if (!endpoint.isProvisional) endpoint.name = undefined
+  return new ResponseError({ kind: 'NOT_READY', code: 'UNAVAILABLE', retryable: true, ...facts })
 }

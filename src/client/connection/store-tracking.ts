@@ -116,6 +116,12 @@ export class ExpectedStore {
     return this.#identity
   }
 
+  /** Updates `identity`. Concurrent calls share one request. */
+  async locate(): Promise<StoreIdentity> {
+    this.#locating ??= this.#locate().finally(() => (this.#locating = undefined))
+    return (this.#identity = await this.#locating)
+  }
+
   /** Rejects unless the response comes from a node of the store. */
   async check(response: ResponseHeaders & { readonly status: number }): Promise<void> {
     const { name } = this.#identity
@@ -130,9 +136,7 @@ export class ExpectedStore {
         `its node ${node} belongs to ${seen?.name ?? 'another store'}, not to the store ${name}`,
       )
     if (!isOtherStore(seen, this.#identity)) return
-    this.#locating ??= this.#locate().finally(() => (this.#locating = undefined))
-    this.#identity = await this.#locating
-    if (isOtherStore(seen, this.#identity))
+    if (isOtherStore(seen, await this.locate()))
       throw new WrongStoreError(`its node ${node} belongs to a store ${name} of another cluster, or to an earlier one`)
   }
 }

@@ -18,7 +18,7 @@ import type { Deadline } from './deadline.ts'
 import { ObjectAttempts, type AttemptOwner } from './object-attempts.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
 import { decide } from './retry-policy.ts'
-import { isRejectedByOtherStore } from './serving-store.ts'
+import { isOtherCluster, isRejectedByOtherStore } from './serving-store.ts'
 import { hasTimeFor } from './timing.ts'
 import { inBackground, TransportError, type ClientClock } from './transport.ts'
 
@@ -282,7 +282,7 @@ export class Supervisor implements AttemptOwner {
 
   /** Reports a failure that is being retried. Each error code is reported once until the object is stable again. */
   degrade(error: unknown, message: string): void {
-    const code = error instanceof ClientError ? error.code : undefined
+    const code = isOtherCluster(error) ? 'other cluster' : error instanceof ClientError ? error.code : undefined
     if (this.#state === 'ended' || this.#options.subject === undefined) return
     this.#state = 'degraded'
     if (this.#reported.has(code)) return
@@ -325,7 +325,8 @@ export class Supervisor implements AttemptOwner {
   async #recover(thrown: unknown, policy: ErrorPolicy): Promise<void> {
     if (this.hasEnded) return
     const failure = attemptFailureOf(thrown)
-    const error = failure === undefined ? thrown : errorOf(this.name, failure, ++this.#failures)
+    const { servingStore } = this.context
+    const error = failure === undefined ? thrown : errorOf(this.name, servingStore.explain(failure), ++this.#failures)
     const backoffMs = this.attempts.failed(failure)
     this.#markFailed(error)
     const timeout = this.newDeadline(this.#sinceMs)
@@ -335,14 +336,15 @@ export class Supervisor implements AttemptOwner {
       failure === undefined ? isOutage(error) : decide('read', failure.kind, failure.outcome) !== 'fail'
     const verdict = policy({ error, isTransient, isOverdue })
     if (verdict === 'end' || !hasTimeFor(backoffMs, this.leftMs)) {
-      const rejection = isTransient && failure && this.context.servingStore.lastingRejection(this.#sinceMs)
+      const rejection = isTransient && failure && servingStore.lastingRejection(this.#sinceMs)
       throw rejection ? errorOf(this.name, rejection.failure, this.#failures) : error
     }
     this.#hasOutlastedTimeout ||= isOverdue
     // The policy may have called `onProblem`, which may have closed the object.
     if (verdict === 'retry' && !this.hasEnded)
       this.#reportTimer ??= inBackground(this.context.clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
-    if (verdict === 'report')
+    // Another cluster may appear long after the outage was reported.
+    if (verdict === 'report' || (this.#state === 'degraded' && isOtherCluster(error)))
       this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
     const pausing = this.attempts.pauseAfter(failure, backoffMs)
     if (pausing !== undefined) await pausing

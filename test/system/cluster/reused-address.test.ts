@@ -1,16 +1,16 @@
-// Tests clients that list the address of a node of another cluster, while their own cluster restarts.
-import { writeFileSync } from 'node:fs'
+// Tests clients that list the address of a node of another cluster, or whose own cluster is replaced.
+import { cpSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, expect, it, vi } from 'vitest'
+import { afterEach, expect, it } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
 import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
-import { RealCluster, until } from '../../support/real-cluster.ts'
+import { run } from '../../cli/data-harness.ts'
+import { RealCluster } from '../../support/real-cluster.ts'
 
 const opened = []
 afterEach(async () => {
   for (const resource of opened.splice(0).toReversed()) await resource.close()
-  vi.restoreAllMocks()
 })
 
 function fileWith(content) {
@@ -44,7 +44,7 @@ async function startCluster(name, protection) {
   const url = options.tls === undefined ? node.url : node.url.replace('http:', 'https:')
   const client = connect({ ...options, endpoints: url })
   await client.put('shop/database', name)
-  return { node, url, options, client, store: (await node.http('GET', '/version')).headers['quorate-store'] }
+  return { node, url, options, client }
 }
 
 async function startBoth(protection) {
@@ -52,28 +52,54 @@ async function startBoth(protection) {
     await startCluster('production', protection),
     await startCluster('staging', protection),
   ]
-  const { mock } = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  const moves = () => mock.calls.map(([text]) => String(text)).filter((text) => text.includes('another store'))
-  return { production, staging, moves, endpoints: [production.url, staging.url] }
+  return { production, staging, endpoints: [production.url, staging.url] }
 }
 
-it('without protection, a client reports each move, with both stores and the endpoint', async () => {
-  const { production, staging, moves, endpoints } = await startBoth('nothing')
-  const client = connect({ endpoints, readFrom: 'first' })
-  const read = async () => (await client.get('shop/database')).text()
-  expect(await read()).toBe('production')
-  await production.node.stop()
-  expect([await read(), await read()]).toEqual(['staging', 'staging'])
-  await production.node.start().ready()
-  await until('the client has returned', async () => (await read()) === 'production')
-  expect(moves()).toEqual([
-    expect.stringContaining(`from "${production.store}" to "${staging.store}" at ${staging.url}`),
-    expect.stringContaining(`from "${staging.store}" to "${production.store}" at ${production.url}`),
-  ])
+const quorate = async (...args) => expect((await run(args)).exitCode ?? 0).toBe(0)
+const OTHER_CLUSTER = {
+  code: 'UNAVAILABLE',
+  outcome: 'not-applied',
+  message: expect.stringContaining('restart the application'),
+}
+
+it('a client follows every restore of its cluster, but neither a copy nor a wiped cluster', async () => {
+  const { node, url, client } = await startCluster('production', 'nothing')
+  const [first, second, old] = ['first', 'second', 'old'].map((name) => join(temporaryDirectory(), name))
+  const peer = node.args[node.args.indexOf('--peer-listen') + 1]
+  /** Leaves the previous data directory in `old`. Without a source, the node starts empty. */
+  async function replace(...source) {
+    await node.stop()
+    rmSync(old, { recursive: true, force: true })
+    cpSync(node.dataDir, old, { recursive: true, filter: (path) => !statSync(path).isSocket() })
+    rmSync(node.dataDir, { recursive: true })
+    if (source.length > 0)
+      await quorate('restore', ...source, '--data-dir', node.dataDir, '--name', 'n1', '--peer-advertise', peer)
+    await node.start().ready()
+  }
+  const writer = connect({ endpoints: url, sessions: false })
+  await writer.get('order')
+  await quorate('backup', first, '--endpoints', url)
+  await replace(first, '--dead', 'n1')
+  await writer.put('order', 'paid')
+  await quorate('backup', second, '--endpoints', url)
+
+  for (const source of [[first, '--copy'], []]) {
+    await replace(...source)
+    // On a busy machine, a call may time out before its first response.
+    const write = () => writer.put('order', 'lost', { timeoutMs: 300 }).catch((error) => error)
+    await expect.poll(write).toMatchObject(OTHER_CLUSTER)
+    expect((await node.http('GET', '/v1/kv/order')).status).toBe(404)
+  }
+  await replace(first, '--dead', 'n1')
+  expect(await writer.get('order')).toBeUndefined()
+  await replace(second, '--dead', 'n1')
+  await replace(old, '--dead', 'n1', '--accept-loss')
+  // This client has seen only the original.
+  for (const one of [writer, client]) expect((await one.get('order')).text()).toBe('paid')
 })
 
 it.each(['tokens', 'CAs'])('with separate %s, clients keep working with their own cluster', async (protection) => {
-  const { production, staging, moves, endpoints } = await startBoth(protection)
+  const { production, staging, endpoints } = await startBoth(protection)
   const apps = await Promise.all(
     ['leader', 'any', 'first'].map(async (readFrom) => {
       const client = connect({ ...production.options, endpoints: endpoints.toReversed(), readFrom })
@@ -101,7 +127,6 @@ it.each(['tokens', 'CAs'])('with separate %s, clients keep working with their ow
   }
   const counts = [production, staging].map(({ client }) => client.count({ prefix: 'orders/' }))
   expect(await Promise.all(counts)).toEqual([apps.length, 0])
-  expect(moves()).toEqual([])
 })
 
 it('a token that no endpoint accepts is reported as such, also if a node is frozen or down', async () => {

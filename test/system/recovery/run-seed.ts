@@ -2,6 +2,7 @@
 import { ClientError } from '../../../src/client/index.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { testCluster } from '../../../src/testing/index.ts'
+import { inOneLineage, renameStores } from '../../support/store-identity.ts'
 import { Application, countSlots } from './application.ts'
 import { audit, Truth } from './auditor.ts'
 import { FOLLOWERS } from './followers.ts'
@@ -46,6 +47,8 @@ export async function runSeed(seed: string, onLine?: (line: string) => void): Pr
   using _warnings = captureWarnings(world)
   using _rejections = reportRejections(world)
   using _history = slowHistory(world)
+  // The re-created cluster stands for an additional store, whose clients follow it.
+  using _lineage = renameStores(inOneLineage)
   using run = new Run(world, prng, EVENTS[Number(seed) % EVENTS.length]!)
   try {
     await run.injectFaults()

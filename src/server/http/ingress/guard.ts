@@ -127,6 +127,7 @@ export class RequestGuard {
 
   #checkStore(expected: string): void {
     const { store: own = expected } = this.#responder.node.nodeInfo()
+    if (own === expected) return
     const [wanted, actual] = [parseStoreIdentity(expected), parseStoreIdentity(own)]
     if (!isOtherStore(wanted, actual)) {
       if (!lacksKnownId(actual, wanted)) return
