@@ -29,3 +29,14 @@ export const isSameStore = (a: StoreIdentity | undefined, b: StoreIdentity | und
  */
 export const lacksKnownId = (seen: StoreIdentity | undefined, known: StoreIdentity | undefined): boolean =>
   seen !== undefined && seen.id === undefined && known?.id !== undefined
+
+/** A restored store inherits this many of the 16 digits of its ID, unless it is an independent copy. */
+const LINEAGE_DIGITS = 8
+
+/** Returns a new ID in the lineage of `original`. `random` has 16 hex digits. */
+export const successorId = (original: string | undefined, random: string): string =>
+  original === undefined ? random : original.slice(0, LINEAGE_DIGITS) + random.slice(LINEAGE_DIGITS)
+
+/** Whether the two stores descend from the same original, through any number of restores. */
+export const isSameLineage = (a: StoreIdentity, b: StoreIdentity): boolean =>
+  a.name === b.name && a.id?.slice(0, LINEAGE_DIGITS) === b.id?.slice(0, LINEAGE_DIGITS)

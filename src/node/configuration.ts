@@ -22,7 +22,7 @@ export interface ClusterConfiguration {
 export interface MembershipState {
   /**
    * The cluster instance id, 16 random hex digits. It distinguishes clusters that were bootstrapped with the same
-   * settings. `/version` and backups call it `life`.
+   * settings. A restore keeps a part of it; see `successorId`. `/version` and backups call it `life`.
    */
   readonly instanceId: string
   /** Learners that are never promoted automatically. */

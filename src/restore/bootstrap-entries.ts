@@ -1,5 +1,4 @@
 // Builds the log entries that turn a restored state into the initial state of a new single-voter cluster.
-import { randomBytes } from 'node:crypto'
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { encodeCommand, encodeEntry } from '../api/codec/command-codec.ts'
 import type { AuthChange } from '../api/auth.ts'
@@ -43,6 +42,7 @@ export function firstNumber({ revision, lastToken }: Pick<KvMeta, 'revision' | '
 export function bootstrapEntries(
   before: KvMeta,
   member: MemberInfo,
+  instanceId: string,
   nowMs: number,
   auth: readonly AuthChange[],
   catalog?: StoreCatalog,
@@ -52,7 +52,7 @@ export function bootstrapEntries(
   const normal = (command: Command): EntryContent => ({ kind: 'normal', data: payloadOf(before, member, command) })
   const parts: EntryContent[] = [
     normal({ op: 'raise-version', version }),
-    { kind: 'configuration', data: encodeConfiguration(singleVoterConfiguration(member)) },
+    { kind: 'configuration', data: encodeConfiguration(singleVoterConfiguration(member, instanceId)) },
     normal({ op: 'begin-life', revision: number, token: number }),
   ]
   if (catalog !== undefined) parts.push(normal({ op: 'catalog', catalog }))
@@ -81,8 +81,8 @@ function payloadOf({ clusterTimeMs }: KvMeta, { id }: MemberInfo, command: Comma
   return encodeEntry({ clusterTimeMs, groups: [{ tag: { member: id, boot: 0, number: 0 }, body: body.finish() }] })
 }
 
-const singleVoterConfiguration = (member: MemberInfo): ClusterConfiguration => ({
+const singleVoterConfiguration = (member: MemberInfo, instanceId: string): ClusterConfiguration => ({
   confState: { voters: [member.id], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
   members: [member],
-  membership: { instanceId: randomBytes(8).toString('hex'), standbys: [], successions: [], removed: [] },
+  membership: { instanceId, standbys: [], successions: [], removed: [] },
 })

@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import { STORES_VERSION } from '../api/cluster-version.ts'
+import { successorId } from '../api/store-identity.ts'
 import { EMPTY_CATALOG, isLive } from '../api/stores.ts'
 import { recordHash, rowHash } from '../kv/digest.ts'
 import { initialMeta } from '../kv/index.ts'
@@ -37,7 +38,7 @@ export interface RestoreDestination {
   readonly adminTokenHash?: string | undefined
   /** Set for a store other than `main`. It has no catalog, and `adminTokenHash` makes it enforce accounts. */
   readonly isStore?: boolean
-  /** The clusters that were declared lost and that the new one replaces. */
+  /** The clusters that were declared lost and that the new one replaces. An independent copy has none. */
   readonly lostClusters?: readonly LostCluster[]
   readonly clock: Clock
   readonly logger: Logger
@@ -130,7 +131,7 @@ export class StagingDirectory {
    */
   async finish(states: StateStorage, replay: Replay): Promise<RestoreResult> {
     const { current } = states
-    const { adminTokenHash: hash, isStore = false } = this.#destination
+    const { adminTokenHash: hash, isStore = false, lostClusters } = this.#destination
     const nowMs = Date.now()
     const auth = hash === undefined ? [] : newAdministrator(replay.auth, hash, nowMs, isStore)
     // The state of a store has a catalog only if it comes from a backup of `main`.
@@ -139,7 +140,8 @@ export class StagingDirectory {
     // A store's supervisor raises its version to that of `main`, which may still have members of an older release.
     const clusterVersion = isStore ? STORES_VERSION : undefined
     const restoredIndex = current.meta.index
-    await replay.apply(bootstrapEntries(current.meta, this.#member, nowMs, auth, catalog, clusterVersion))
+    const id = successorId(lostClusters && current.configuration.membership?.instanceId, randomId())
+    await replay.apply(bootstrapEntries(current.meta, this.#member, id, nowMs, auth, catalog, clusterVersion))
     const { tokens, mode } = replay.auth
     const stores = replay.catalog.stores.filter(isLive).map(({ name }) => name)
     await replay.finish()

@@ -61,7 +61,7 @@ it('an admin token given to the restore replaces all other tokens', async () => 
   const member = { id: '0000000000000001', name: 'n1', peer: '127.0.0.1:1' }
   const restore = async (hash) => {
     const changes = newAdministrator(replay.auth, hash, NOW_MS)
-    await replay.apply(bootstrapEntries(current.meta, member, NOW_MS, changes))
+    await replay.apply(bootstrapEntries(current.meta, member, member.id, NOW_MS, changes))
     return [...replay.auth.tokens.values()].map((token) => token.hash)
   }
   const [first, second] = ['1', '2'].map((digit) => digit.repeat(64))
@@ -69,7 +69,7 @@ it('an admin token given to the restore replaces all other tokens', async () => 
   expect(replay.auth.mode).toBe('permissive')
   const shop = { account: 'admin', hash: '3'.repeat(64), note: '', createdAtMs: 0, ttlMs: 0 }
   await replay.apply(
-    bootstrapEntries(current.meta, member, NOW_MS, [{ kind: 'token', id: '3'.repeat(16), token: shop }]),
+    bootstrapEntries(current.meta, member, member.id, NOW_MS, [{ kind: 'token', id: '3'.repeat(16), token: shop }]),
   )
   expect(replay.auth.tokens.size).toBe(2)
   expect(await restore(second)).toEqual([second])

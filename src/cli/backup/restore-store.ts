@@ -5,6 +5,7 @@ import { rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withTemporaryDirectory } from '../../platform/temporary-files.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
+import { successorId } from '../../api/store-identity.ts'
 import { isLive, storeMemberName } from '../../api/stores.ts'
 import type { StoreStatus } from '../../client/index.ts'
 import type { RestoreDestination, RestoreResult } from '../../restore/staging-directory.ts'
@@ -66,7 +67,7 @@ export async function restoreStore<T extends RestoreResult>(
     )
   const rows = local.flatMap(({ record }) => ('row' in record && isLive(record.row) ? [record.row] : []))
   const replaces = known?.id ?? rows.sort((a, b) => b.version - a.version)[0]?.id
-  const id = randomBytes(8).toString('hex')
+  const id = successorId(replaces, randomBytes(8).toString('hex'))
   const node = { dataDir: nodeDirectory(dataDir, id), name: storeMemberName(store, name), isStore: true }
   const result = await restore({ ...machine, ...node })
   if (known?.mustEnforce === true && result.isOpen) {

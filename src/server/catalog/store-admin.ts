@@ -4,6 +4,7 @@ import { STORES_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type * as json from '../../api/json/stores.ts'
+import { successorId } from '../../api/store-identity.ts'
 import { isLive, machineOfMember, MAIN_STORE, STORE_LIMITS, type StoreRow } from '../../api/stores.ts'
 import { withZones } from '../../api/zones.ts'
 import type { NodeFacade } from '../../node/facade.ts'
@@ -131,7 +132,9 @@ export class StoreAdmin implements StoreService {
   ): Promise<json.CreatedStore> {
     checkNewStore(name, options)
     const token = newToken()
-    const ids = Array.from({ length: options.shards ?? 1 }, () => randomBytes(8).toString('hex'))
+    // A client at the store's port can then tell a store that is created again from one of another cluster.
+    const life = this.#main.node.identity().life ?? undefined
+    const ids = Array.from({ length: options.shards ?? 1 }, () => successorId(life, randomBytes(8).toString('hex')))
     const store = { ...options, name, ids, adminTokenHash: credentialsOf(token).hash }
     const all = await this.#update(writer, timeoutMs, (view) => planNewStore(this.#main, view, store))
     const rows = ids.flatMap((id) => all.filter((row) => row.id === id))

@@ -1,6 +1,7 @@
 // What the campaign needs from the nodes beyond the faults of the test kit: their state, empty or restored disks,
 // single links, and a history that takes time to read. vitest.config.ts opens the private fields of the kit's cluster
 // for this purpose.
+import { successorId } from '../../../src/api/store-identity.ts'
 import { encodeConfiguration } from '../../../src/node/configuration-codec.ts'
 import type { LatestRecord } from '../../../src/node/ports.ts'
 import { bootstrapEntries } from '../../../src/restore/bootstrap-entries.ts'
@@ -47,9 +48,10 @@ export async function restoreDisks(world: World, backup: readonly Uint8Array[]):
     await states.install(await receiver.finish())
     await states.finishInstall()
     const { meta, configuration } = states.current
-    const membership = { ...configuration.membership!, instanceId: 'f'.repeat(16) }
+    const instanceId = successorId(configuration.membership!.instanceId, 'f'.repeat(16))
+    const membership = { ...configuration.membership!, instanceId }
     const data = encodeConfiguration({ ...configuration, membership })
-    const entries = bootstrapEntries(meta, configuration.members[0]!, WALL_MS, [])
+    const entries = bootstrapEntries(meta, configuration.members[0]!, instanceId, WALL_MS, [])
     const replay = new Replay(states.current, clock)
     for (const entry of entries) await replay.apply([entry.kind === 'configuration' ? { ...entry, data } : entry])
     await replay.finish()
