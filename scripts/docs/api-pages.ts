@@ -32,7 +32,7 @@ const APIS: readonly Api[] = [
       },
       'keys-api.md': {
         'Single keys': /\/entries\/|#(?:Add|Delete|Get|Put)(?:Json|Many)?(?:Options|Result)$/,
-        Ranges: /#(?:Count|DeleteRange|List|Page|Range|Scan)(?:Options|Result|Answer)?$/,
+        Ranges: /#(?:Count|Deleted?Range|List|Page|Range|Scan)(?:Options|Result|Answer)?$/,
       },
       'transactions-api.md': { Transactions: /transactions|api\/commands/ },
       'watches-api.md': { 'Watches and settings': /watches|settings|schema/ },

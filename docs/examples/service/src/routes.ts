@@ -12,6 +12,7 @@ export function addRoutes(app: FastifyInstance, client: Client, settings: Greete
     return { message: uppercase ? message.toUpperCase() : message }
   })
 
+  // Before its first load, the mirror throws a retryable error, which becomes 503.
   app.get('/instances', () => ({ urls: urlsOf(instances), isCurrent: instances.isCurrent }))
 
   app.get('/report', async (_request, reply) => {

@@ -85,6 +85,7 @@ await test('instances serve, stop and start during an outage', async (t) => {
   await finish(a.stop())
   const b = await start('b')
   assert.equal((await b.get('/greet/Ada')).message, 'Hello, Ada!')
+  assert.equal((await finish(b.app.inject('/instances'))).statusCode, 503)
 
   await cluster.restart('n1')
   await cluster.advance('1m')
