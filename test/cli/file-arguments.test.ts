@@ -62,7 +62,9 @@ it.each([
   expect(await cli(['put', 'a', '-'], [], { stdin: encode('ä\r\n') })).toMatchObject({ exitCode: 0 })
   expect((await cli(['get', 'a'])).stdout).toEqual(encode('ä\r\n'))
   expect(readAdminToken(save(`${TOKEN}\n`))).toEqual(readAdminToken(fileWith(TOKEN)))
-  expect(connectionConfigOf({ etcdUser: 'u', etcdPasswordFile: save('pä ss\n') }).user.password).toBe('pä ss')
+  expect(connectionConfigOf({ fromEtcd: [], etcdUser: 'u', etcdPasswordFile: save('pä ss\n') }).user.password).toBe(
+    'pä ss',
+  )
 })
 
 it('a warning about a certificate does not precede the error under --json', async () => {

@@ -18,7 +18,7 @@ beforeAll(async () => {
   const settings = { 'admin-token-file': files.tokenFile, 'log-level': 'silent' }
   node = await startNode({ dataDir: join(files.directory, 'data'), listen: '127.0.0.1:0', settings })
   host = `127.0.0.1:${node.httpAddress.port}`
-  const admin = new Client({ endpoints: host, token: files.token, timeoutMs: 60_000 })
+  const admin = new Client({ endpoints: `http://${host}`, token: files.token, timeoutMs: 60_000 })
   await admin.put('key', 'value')
   await admin.close()
 })
@@ -26,7 +26,7 @@ afterAll(() => node.close())
 
 async function failureWith(options, use = (client) => client.get('key')) {
   let client
-  const error = await failureOf(() => use((client = new Client({ endpoints: host, ...options }))))
+  const error = await failureOf(() => use((client = new Client({ endpoints: `http://${host}`, ...options }))))
   await client?.close()
   return [error, client]
 }
@@ -70,7 +70,7 @@ describe('the CLI', () => {
 
   beforeEach(async () => {
     const variables = {
-      QUORATE_ENDPOINTS: host,
+      QUORATE_ENDPOINTS: `http://${host}`,
       QUORATE_TOKEN: files.token,
       QUORATE_CERT_FILE: files.cert,
       QUORATE_KEY_FILE: files.key,
