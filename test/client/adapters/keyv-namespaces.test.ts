@@ -134,13 +134,47 @@ test('a Keyv may change its namespace, and two of Keyv 5 may share a store for o
   ).toBe(1)
 })
 
-test('Keyv 6 rejects a subclass from which it would hide its namespace', () => {
-  class Lowercase extends KeyvQuorate {
-    get(key) {
-      return super.get(key.toLowerCase())
-    }
+class Subclass extends KeyvQuorate {
+  get(key) {
+    return super.get(key)
   }
-  expect(() => keyv6('a', new Lowercase(client))).toThrow('get() is declared async')
+
+  async disconnect() {}
+}
+
+test.each([
+  ['Keyv 5', 'a:k'],
+  ['Keyv 6', 'a::k'],
+  ['Keyv 6 with the names of Keyv 5', 'a:k'],
+])('%s accepts a subclass with a plain method and its own disconnect()', async (kind, name) => {
+  await client.put(`keyv/${name}`, '{"value":"old"}')
+  const keyv = KINDS[kind]('a', new Subclass(client))
+  expect([await keyv.get('k'), await keyv.hasMany(['k', 'none'])]).toEqual(['old', [true, false]])
+  expect(await entriesOf(keyv)).toEqual([['k', 'old']])
+})
+
+test.each(['Keyv 5', 'Keyv 6'])('%s is not mistaken for a second Keyv', async (kind) => {
+  const store = newStore().on('error', () => {})
+  const keyv = KINDS[kind]('a', store)
+  await keyv.setMany([{ key: 'k', value: 1 }])
+  await keyv.disconnect()
+  keyv.namespace = 'b'
+  expect(await keyv.get('k')).toBeUndefined()
+  keyv.namespace = 'a'
+  expect(await keyv.get('k')).toBe(1)
+})
+
+test('another Keyv 5 may use the store for the same namespace after disconnect()', async () => {
+  const store = newStore()
+  const first = keyv5('a', store)
+  await first.setMany([{ key: 'k', value: 1 }])
+  await first.disconnect()
+  expect(await keyv5('a', store).get('k')).toBe(1)
+})
+
+test('a second namespace is rejected if nothing subscribes, as in Keyv 5.0 with emitErrors: false', () => {
+  const store = Object.assign(newStore(), { namespace: 'a' })
+  expect(() => (store.namespace = 'b')).toThrow('its own KeyvQuorate')
 })
 
 test('changes are applied in the order of their calls', async () => {
