@@ -1,6 +1,6 @@
 // Tests getJson, getMany, withLock, prefix arguments, lost fences, and text access to keys and election values.
 import { inspect } from 'node:util'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 

@@ -75,25 +75,26 @@ describe('withLock', () => {
   })
 
   it("rejects with the function's own error", async () => {
-    const failing = async () => (await revoke(), Promise.reject(new Error('its own')))
-    await expect(client.withLock('l', failing)).rejects.toThrow('its own')
+    await expect(client.withLock('l', () => revoke().then(() => Promise.reject(new Error('its own'))))).rejects.toThrow(
+      'its own',
+    )
   })
 })
 
-describe('a job during an outage', () => {
-  async function runsOf(job) {
-    const [started, ended] = [deferred(), deferred()]
-    let runs = 0
-    const body = async (lock) => ++runs === 1 && (await job(lock, started.resolve), ended.promise)
-    const done = client.runOnce('job', 1, body, { ttlMs: TTL_MS, onProblem: () => {} })
-    await started.promise
-    await outage()
-    ended.resolve()
-    await cluster.advance('5s')
-    expect(await done).toBe(true)
-    return runs
-  }
+async function runsOf(job) {
+  const [started, ended] = [deferred(), deferred()]
+  let runs = 0
+  const body = async (lock) => ++runs === 1 && (await job(lock, started.resolve), ended.promise)
+  const done = client.runOnce('job', 1, body, { ttlMs: TTL_MS, onProblem: () => {} })
+  await started.promise
+  await outage()
+  ended.resolve()
+  await cluster.advance('5s')
+  expect(await done).toBe(true)
+  return runs
+}
 
+describe('a job during an outage', () => {
   it('runs again if it has stopped at the signal', async () => {
     expect(await runsOf(({ signal }, start) => (start(), once(signal, 'abort')))).toBe(2)
   })

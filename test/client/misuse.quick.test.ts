@@ -85,6 +85,7 @@ const LOSSY = [
   Promise.resolve(1),
   new Map([[1, 2]]),
   /pattern/,
+  { ids: new Map().values() },
   new DataView(new ArrayBuffer(1)),
   { tags: new Set([1]) },
   { deep: [Object.assign(new Error('the message'), { code: 'ENOENT' })] },

@@ -16,6 +16,7 @@ beforeEach(async () => {
 
 async function find(entries) {
   for await (const entry of entries) if (entry.key === 'n/k') return entry.json()
+  return undefined
 }
 const inTxn = async (step) => (await client.txn().then(step).commit()).results[0]
 
@@ -29,6 +30,7 @@ const READS = {
   list: () => find(client.list('n/', { pageSize: 1 })),
   scan: () => find(client.scan({ prefix: 'n/' })),
   page: async () => find((await client.page({ from: 'n/' })).entries),
+  'a nested transaction': () => client.transaction((tx) => tx.getJson('n/k')),
   'op.getJson': () => inTxn(op.getJson('n/k')),
   'a nested op.range': async () =>
     find(
@@ -47,6 +49,7 @@ const WRITES = {
   'tx.get and tx.putJson': async (tx, value) => (await tx.get('n/k'), tx.putJson('n/k', value)),
   putJson: (_, value) => client.putJson('n/k', value),
   'putJson with ifExists': (_, value) => client.putJson('n/k', value, { ifExists: true }),
+  'a nested transaction': (_, value) => client.transaction((tx) => tx.putJson('n/k', value)),
   'op.putJson': (_, value) => inTxn(op.putJson('n/k', value)),
 }
 /** What another client does between the read and the write, and the number before and after that. */
@@ -103,6 +106,20 @@ it('a key that was read through the client is compared only if it is replaced', 
   expect([runs, await client.getJson('added')]).toEqual([1, 2])
 })
 
+it("the client's own additions and nested updates are not taken for conflicts", async () => {
+  await client.transaction(
+    async (tx) => {
+      await client.get('n/k')
+      await client.counter('n/k').add()
+      await client.transaction(async (inner) => inner.putJson('new', ((await inner.getJson('new')) ?? 0) + 1))
+      tx.putJson('n/k', 10 * Number((await client.add('n/k', 2)).value))
+      tx.delete('new')
+    },
+    { attempts: 1 },
+  )
+  expect([await client.getJson('n/k'), await client.get('new')]).toEqual([30, undefined])
+})
+
 it('a value from the history can be written back', async () => {
   const { revision } = await set(1)
   await set(2)
@@ -115,9 +132,9 @@ it('a value from the history can be written back', async () => {
   expect(await client.getJson('n/k')).toBe(1)
 })
 
-describe('a write of the client', () => {
-  const afterRead = (write) => client.transaction(async (tx) => (await tx.get('n/k'), write()))
+const afterRead = (write) => client.transaction(async (tx) => (await tx.get('n/k'), write()))
 
+describe('a write of the client', () => {
   it.each([() => client.put('n/k', '3'), () => client.delete('n/k')])(
     'keeps a concurrent change: %s',
     async (write) => {
@@ -133,23 +150,23 @@ describe('a write of the client', () => {
     for (const write of [
       () => client.deleteRange({ prefix: 'n/' }),
       () => client.txn().if(when('other').isAbsent).else(op.delete('n/k')).commit(),
+      () => client.txn().if(when('n/k').exists).then(op.put('n/k', '')).commit(),
       () => client.put('n/k', '', { ifExists: true }),
       async () => (await client.count('m/'), client.put('m/1', '')),
     ])
       await expect(afterRead(write)).rejects.toMatchObject({ details: { misuse: 'BYPASSED_TRANSACTION' } })
   })
 
-  it('is unchanged if it has its own condition, depends on no value, or has other keys', async () => {
+  it('is unchanged if it has its own condition, is an op.add, or has other keys', async () => {
     const lost = { fence: { name: 'lock', token: 1 } }
     await expect(afterRead(() => client.put('n/k', '', lost))).rejects.toThrow('lock')
     await afterRead(async () => {
-      await set(1)
-      const { revision } = await client.add('n/k')
+      const { revision } = await set(1)
       await client.delete('n/k', { ifRevision: revision })
       await client.put('n/k', '1', { ifAbsent: true })
       await client
         .txn()
-        .if(when('n/k').exists)
+        .if(when('n/k').value('=', '1'))
         .then(client.txn().then(op.put('n/k', '7')).nested())
         .commit()
       await Promise.all([client.put('other', ''), client.deleteRange({ prefix: 'o' }), inTxn(op.add('n/k', 1))])

@@ -342,7 +342,7 @@ export const CASES = {
         Promise.all([new Promise((resolve) => settings.onChange(resolve)), settings.set({ n: 8 })]),
     },
   ),
-  Lease: withInstance((c) => c.lease({ ttlMs: 600_000 }), ['signal', 'mayBeLost', 'revoke', DISPOSE], {
+  Lease: withInstance((c) => c.lease({ ttlMs: 600_000 }), ['signal', 'revoke', DISPOSE], {
     remainingMs: ({ remainingMs }) => ({ remainingMs }),
     abandon: (lease) => (lease.abandon('why'), lease.signal.reason),
   }),

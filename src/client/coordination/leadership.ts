@@ -5,7 +5,7 @@ import { valueBytes } from '../options/commands.ts'
 import { keyString, type Key } from '../entries/keys.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions } from '../options/options.ts'
-import { FENCE_SIGNAL, setIssuer } from '../errors/issuer.ts'
+import { setIssuer } from '../errors/issuer.ts'
 import { rejectionError } from '../errors/result-errors.ts'
 import { writeAsIssued } from '../keys/issuing-store.ts'
 import { leaveQueue } from './lock.ts'
@@ -39,11 +39,6 @@ export class Leadership {
    * happens. A loss is noticed as quickly as with `Lock.signal`.
    */
   get signal(): AbortSignal {
-    return this.#signal
-  }
-
-  /** @internal */
-  get [FENCE_SIGNAL](): AbortSignal {
     return this.#signal
   }
 

@@ -12,14 +12,14 @@ export const setIssuer = <T extends object>(object: T, store: StoreIdentity | un
 export const issuerOf = (object: unknown): StoreIdentity | undefined =>
   (object as { readonly [ISSUER]?: StoreIdentity } | undefined)?.[ISSUER]
 
-/**
- * Locks and leaderships return their signal under this symbol to a write that has them as its fence. A lock thereby
- * learns that it is used as a fence, and does not take this for a read of `signal` by the application.
- */
-export const FENCE_SIGNAL: unique symbol = Symbol.for('quorate.fenceSignal')
+/** Under this symbol, a lock returns its signal to a write, and learns that it is used as a fence. */
+export const FENCE_SIGNAL = Symbol.for('quorate.fenceSignal')
 
+type SignalledFence = Partial<Record<typeof FENCE_SIGNAL | 'signal', AbortSignal>>
+
+/** Unlike `Lock.signal`, this does not tell a lock that the application is watching it. */
 export const fenceSignalOf = (fence: unknown): AbortSignal | undefined =>
-  (fence as { readonly [FENCE_SIGNAL]?: AbortSignal } | undefined)?.[FENCE_SIGNAL]
+  (fence as SignalledFence | undefined)?.[FENCE_SIGNAL] ?? (fence as SignalledFence | undefined)?.signal
 
 /** The codes are those that the store would return. */
 export const wrongIssuerError = (what: 'fence' | 'lease', issuer: StoreIdentity, own: StoreIdentity): ClientError =>

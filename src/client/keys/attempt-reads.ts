@@ -85,7 +85,7 @@ export class AttemptReads {
     return listed && { ...target, operator: '<', operand: listed.revision + 1 }
   }
 
-  /** Whether a put or delete of the client needs `writeUnchanged`. Throws if no condition can protect it. */
+  /** Whether the client's write of one key needs `writeUnchanged`. Throws if no condition can protect it. */
   needsCondition(key: Key, { ifRevision, ifAbsent }: WriteConditions): boolean {
     if (ifRevision !== undefined || ifAbsent === true) return false
     const name = keyString(key)
@@ -93,7 +93,7 @@ export class AttemptReads {
     return this.#keys.has(name)
   }
 
-  /** Runs a put or delete of the client with the condition that its key is as it was read. */
+  /** Runs the client's write of one key with the condition that its key is as it was read. */
   async writeUnchanged<T extends { readonly revision: number }>(
     key: Key,
     { ifExists }: WriteConditions,
@@ -111,14 +111,15 @@ export class AttemptReads {
     return result
   }
 
-  /** Throws if the client's `deleteRange` or `txn` would replace a key that was read, and does not compare it. */
+  /** Throws if the client's `deleteRange` or `txn` would replace a read key without testing it for equality. */
   checkWrite(operation: TxnOperation, compared: readonly Compare[] = []): void {
     if (operation.op === 'txn')
       for (const inner of [...operation.success, ...operation.failure])
         this.checkWrite(inner, [...compared, ...operation.compares])
     if (operation.op !== 'put' && operation.op !== 'delete' && operation.op !== 'delete-range') return
     const written = 'key' in operation ? rangeOfKey(operation.key) : operation.range
-    if (!compared.some(({ range }) => rangesOverlap(range, written))) this.#checkUnread(written)
+    const isProtected = compared.some(({ range, operator }) => operator === '=' && rangesOverlap(range, written))
+    if (!isProtected) this.#checkUnread(written)
   }
 
   #listingOf(key: KeyString): RangeRead | undefined {

@@ -1,7 +1,8 @@
 // Tests that no Keyv reaches the entries of another namespace, in any combination of versions and options.
 import { Keyv } from 'keyv'
 import { Keyv as Keyv6, KeyvBridgeAdapter } from 'keyv6'
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { ClientCore } from '../../../src/client/core.ts'
 import { KeyvQuorate } from '../../../src/client/adapters/keyv.ts'
 import { testCluster } from '../../../src/testing/index.ts'
 
@@ -62,9 +63,18 @@ test.each(USERS)('no other namespace reaches an entry of $kind in $namespace', a
   expect(await client.count({ prefix: 'keyv/' })).toBe(0)
 })
 
-test('of two namespaces that set the same name at once, one fails with the remedy', async () => {
-  const results = await Promise.allSettled([keyv5('a').set('b:c', 1), keyv5('a:b').set('c', 2)])
-  expect(results).toMatchObject([{ value: true }, { reason: { message: expect.stringContaining('another prefix') } }])
+test('a namespace cannot set the name of an entry of another one', async () => {
+  await keyv5('a').set('b:c', 1)
+  await expect(keyv5('a:b').set('c', 2)).rejects.toThrow('another prefix')
+})
+
+test('concurrent changes of one key share their requests', async () => {
+  const track = vi.spyOn(ClientCore.prototype, 'track')
+  onTestFinished(() => track.mockRestore())
+  const keyv = keyv5('a')
+  await Promise.all(Array.from({ length: 100 }, (_, at) => keyv.set('k', at)))
+  expect(track.mock.calls.length).toBeLessThan(10)
+  expect(await keyv.get('k')).toBe(99)
 })
 
 const UNPREFIXED = 'text/plain; charset=utf-8; keyv-prefix=none'
