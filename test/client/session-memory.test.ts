@@ -6,7 +6,11 @@ import { BATCH_TYPE } from '../support/batch-responses.ts'
 import { recordedClient } from './recorded-client.ts'
 
 const REJECTION = { kind: 'refused', reason: 'too-many-sequences', revision: 0 } as const
-const full = () => ({ status: 200, headers: BATCH_TYPE, body: encodeBatchResponse([{ kind: 'result', result: REJECTION }]) })
+const full = () => ({
+  status: 200,
+  headers: BATCH_TYPE,
+  body: encodeBatchResponse([{ kind: 'result', result: REJECTION }]),
+})
 const broken = () => Promise.reject(new TransportError('broken', 'the connection broke'))
 
 /** Adds to a counter. `responseTo` gets the number of the attempt, and returns undefined to let it reach the store. */
