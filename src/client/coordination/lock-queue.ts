@@ -222,10 +222,13 @@ class LockProtocol implements QueueProtocol<number> {
     entry.mayExist = true
     const result = await this.#attempt(supervisor, command).catch((error: unknown) => {
       if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
+      else if (command.dedup === undefined) entry.hasUnguardedJoin = true
       else entry.mayJoinLate = true
       if (this.#ticket?.isBlocking() === true) this.releaseTicket(undefined)
       throw error
     })
+    const isForgotten = isRejection(result, 'too-many-sequences') || isRejection(result, 'session-gone')
+    if (entry.mayJoinLate === true && isForgotten) entry.hasUnguardedJoin = true
     entry.mayJoinLate = false
     this.releaseTicket(result)
     return result.kind === 'replayed' ? result.result : result

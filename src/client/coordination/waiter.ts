@@ -50,6 +50,8 @@ export interface WaiterEntry extends LeaseTerm {
   isObsolete: boolean
   /** Set by the protocol while a join has had no response. It can create the entry even after a revocation. */
   mayJoinLate?: boolean
+  /** A join has had no response, and the store has no result by which it would recognize a late duplicate. */
+  hasUnguardedJoin?: boolean
   /** Its renewals succeed while its reads fail, so the protocol should ask for its turn with a write. */
   isBlind?: boolean
 }
@@ -147,7 +149,7 @@ class Waiter<T> {
       const leftMs = Math.min(supervisor.newDeadline().leftMs, this.#options.deadline?.leftMs ?? Infinity)
       const onRevoked = (): void => void (entry.mayJoinLate = false)
       const failure = await discardLease(this.#core, entry, Math.max(1, Math.floor(leftMs)), onRevoked)
-      const mayRemain = failure !== undefined || entry.mayJoinLate === true
+      const mayRemain = failure !== undefined || entry.mayJoinLate === true || entry.hasUnguardedJoin === true
       throw mayRemain && error instanceof ClientError ? withUnknownOutcome(error) : error
     }
   }

@@ -17,7 +17,6 @@ export interface CallRecord {
   /** What the network had seen of the call when it failed. */
   wasSent?: boolean
   wasInDoubt?: boolean
-  hasUnguardedJoin?: boolean
 }
 
 export interface OutcomeWorld {
@@ -161,7 +160,6 @@ export class Application {
         outcome: error.outcome,
         error,
         ...seen,
-        hasUnguardedJoin: this.network.unguardedJoins.has(id),
       })
     }
     // The client's next request would acknowledge the sequence number, after which the store rejects a late request.

@@ -82,8 +82,6 @@ interface SentAttempt {
 }
 
 export class FaultyNetwork {
-  /** The calls of `lock` that have sent a join without a session, or whose session has rejected one. */
-  readonly unguardedJoins = new Set<number>()
   /** How far the client's wall clock is ahead, because its machine has slept. */
   sleptMs = 0
   /** Called when a request is sent, and when the client learns how it has ended. */
@@ -144,7 +142,6 @@ export class FaultyNetwork {
     const calls = ids.flat()
     this.#open.add(calls)
     count(calls, 1)
-    for (const item of items) if (item.dedup === undefined) this.#noteUnguarded(item)
     this.onStep(calls)
     return new Promise((resolve, reject) => {
       let hasEnded = false
@@ -245,7 +242,6 @@ export class FaultyNetwork {
   }
 
   #serve(request: TransportRequest, items: SentAttempt['items']) {
-    for (const item of items) if (this.#expiredSessions.has(item.dedup?.session)) this.#noteUnguarded(item)
     for (const { dedup } of items) if (dedup !== undefined) this.#numbers.add(`${dedup.session} ${dedup.sequence}`)
     return this.#store.serve(items.length === 0 ? request : { ...request, body: encodeBatchRequest(items) })
   }
@@ -260,10 +256,6 @@ export class FaultyNetwork {
     if (when === 'after a delay') this.#clock.after(someDelayMs(this.#prng), late.deliver)
   }
 
-  #noteUnguarded(item): void {
-    if (item.op === 'lock') this.unguardedJoins.add(idsOf(item)[0])
-  }
-
   #someError() {
     const outcome = this.#prng.pick(['unknown', 'not-applied'] as const)
     return { kind: 'error', code: this.#prng.pick(CODES[outcome]), outcome, detail: 'an injected error' } as const
@@ -274,7 +266,6 @@ export class FaultyNetwork {
     const { op, dedup } = item
     const isNew = dedup !== undefined && !this.#numbers.has(`${dedup.session} ${dedup.sequence}`)
     if (!isNew && op !== 'session-open') return undefined
-    this.#noteUnguarded(item)
     const reason = isNew ? 'too-many-sequences' : 'too-many-sessions'
     return { kind: 'result', result: { kind: 'refused', reason, revision: this.#store.node.revision } }
   }

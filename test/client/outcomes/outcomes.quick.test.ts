@@ -50,10 +50,9 @@ async function runApplications(world: OutcomeWorld, prng: Prng): Promise<void> {
 
 /** Returns what is wrong with the outcome of a call that has had these effects, if anything. */
 function violationOf(record: CallRecord, effects: unknown[]): string | undefined {
-  const { call, outcome, result, error, wasSent, wasInDoubt, hasUnguardedJoin } = record
+  const { call, outcome, result, error, wasSent, wasInDoubt } = record
   if (effects.length > 1) return 'it was applied more than once'
-  // A known gap: a late join that no session guards can leave an entry in the queue until its TTL has passed.
-  if (outcome === 'not-applied') return effects.length === 0 || hasUnguardedJoin ? undefined : 'it was applied'
+  if (outcome === 'not-applied') return effects.length === 0 ? undefined : 'it was applied'
   if (outcome === 'success') {
     if (effects.length === 0) return 'it was not applied'
     const reported = call.reported === undefined ? result : call.reported(result)
