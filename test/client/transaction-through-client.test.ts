@@ -31,6 +31,9 @@ const READS = {
   scan: () => find(client.scan({ prefix: 'n/' })),
   page: async () => find((await client.page({ from: 'n/' })).entries),
   'a nested transaction': () => client.transaction((tx) => tx.getJson('n/k')),
+  'getJson in a nested transaction': () => client.transaction(() => client.getJson('n/k')),
+  'list in a doubly nested transaction': () =>
+    client.transaction(() => client.transaction(() => find(client.list('n/')))),
   'op.getJson': () => inTxn(op.getJson('n/k')),
   'a nested op.range': async () =>
     find(
@@ -49,7 +52,9 @@ const WRITES = {
   'tx.get and tx.putJson': async (tx, value) => (await tx.get('n/k'), tx.putJson('n/k', value)),
   putJson: (_, value) => client.putJson('n/k', value),
   'putJson with ifExists': (_, value) => client.putJson('n/k', value, { ifExists: true }),
-  'a nested transaction': (_, value) => client.transaction((tx) => tx.putJson('n/k', value)),
+  'a nested transaction': (_, value) =>
+    client.transaction(async (tx) => (await tx.get('n/k'), tx.putJson('n/k', value)), { attempts: 2 }),
+  'putJson in a nested transaction': (_, value) => client.transaction(() => client.putJson('n/k', value)),
   'op.putJson': (_, value) => inTxn(op.putJson('n/k', value)),
 }
 /** What another client does between the read and the write, and the number before and after that. */
@@ -110,14 +115,27 @@ it("the client's own additions and nested updates are not taken for conflicts", 
   await client.transaction(
     async (tx) => {
       await client.get('n/k')
-      await client.counter('n/k').add()
+      await Promise.all([client.counter('n/k').add(), client.add('n/k')])
       await client.transaction(async (inner) => inner.putJson('new', ((await inner.getJson('new')) ?? 0) + 1))
       tx.putJson('n/k', 10 * Number((await client.add('n/k', 2)).value))
       tx.delete('new')
     },
     { attempts: 1 },
   )
-  expect([await client.getJson('n/k'), await client.get('new')]).toEqual([30, undefined])
+  expect([await client.getJson('n/k'), await client.get('new')]).toEqual([40, undefined])
+})
+
+async function next(tx) {
+  const number = ((await tx.getJson('next')) ?? 0) + 1
+  tx.putJson('next', number)
+  return number
+}
+
+it('concurrent functions can each take a number in a nested transaction', async () => {
+  await Promise.all(
+    [1, 2, 3].map(() => client.transaction(async (tx) => tx.put(`id/${await client.transaction(next)}`, ''))),
+  )
+  expect([await client.getJson('next'), await client.count('id/')]).toEqual([3, 3])
 })
 
 it('a value from the history can be written back', async () => {
@@ -151,6 +169,9 @@ describe('a write of the client', () => {
       () => client.deleteRange({ prefix: 'n/' }),
       () => client.txn().if(when('other').isAbsent).else(op.delete('n/k')).commit(),
       () => client.txn().if(when('n/k').exists).then(op.put('n/k', '')).commit(),
+      () => client.txn().if(when('n/k').isAbsent).else(op.put('n/k', '')).commit(),
+      () => client.txn().if(when('n/k').lease('=', undefined)).then(op.put('n/k', '')).commit(),
+      () => client.txn().if(when('other').isAbsent).then(op.put('n/k', '')).commit(),
       () => client.put('n/k', '', { ifExists: true }),
       async () => (await client.count('m/'), client.put('m/1', '')),
     ])

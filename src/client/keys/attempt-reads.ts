@@ -17,14 +17,22 @@ import { rejectMisuse } from '../errors/misuse.ts'
 import type { WriteConditions } from '../options/options.ts'
 import { FunctionScope } from '../sessions/function-scope.ts'
 
-/** The revision of a missing key is 0. */
-type KeyState = Pick<Entry, 'revision' | 'lease'>
+interface KeyState {
+  /** 0 for a missing key. */
+  revision: number
+  lease: string | undefined
+  /** The client's latest write of the key. The next one needs its revision. */
+  writing?: Promise<unknown>
+}
 
 interface RangeRead {
   readonly range: KeyRange
   /** The revision of the store at the time of the read. */
   readonly revision: number
 }
+
+/** The other properties of a key can stay the same when its value changes. */
+const EXACT_TARGETS: ReadonlySet<Compare['target']> = new Set(['modRevision', 'version', 'value'])
 
 export const ATTEMPT_SCOPE = new FunctionScope<AttemptReads>()
 
@@ -37,12 +45,26 @@ export function callingAttempt(core: ClientCore): AttemptReads | undefined {
 export class AttemptReads {
   readonly core: ClientCore
   /** Each key as it was first read. */
-  readonly #keys = new Map<KeyString, KeyState>()
-  readonly #ranges: RangeRead[] = []
+  readonly #keys: Map<KeyString, KeyState>
+  readonly #ranges: RangeRead[]
+  /** The attempt whose function has started this transaction. Each may use what the other has read. */
+  readonly #outer: AttemptReads | undefined
   #pending = 0
 
   constructor(core: ClientCore) {
+    const outer = callingAttempt(core)
     this.core = core
+    this.#outer = outer
+    this.#keys = new Map(outer && outer.#keys)
+    this.#ranges = outer === undefined ? [] : [...outer.#ranges]
+  }
+
+  /** Passes the reads to the outer transaction, except those of the keys that it replaces. */
+  end(written: ReadonlyMap<KeyString, unknown>): void {
+    const outer = this.#outer
+    if (outer === undefined) return
+    for (const [key, state] of this.#keys) if (!written.has(key)) outer.addKey(key, state)
+    outer.#ranges.push(...this.#ranges.filter((read) => !outer.#ranges.includes(read)))
   }
 
   get isReading(): boolean {
@@ -60,7 +82,7 @@ export class AttemptReads {
     return reading
   }
 
-  addKey(key: KeyString, entry: KeyState | undefined): void {
+  addKey(key: KeyString, entry: Pick<Entry, 'revision' | 'lease'> | undefined): void {
     const revision = entry?.revision ?? 0
     // The function may rely on an earlier listing, which lacked this version of the key.
     if (this.#keys.has(key) || revision > (this.#listingOf(key)?.revision ?? Infinity)) return
@@ -94,32 +116,36 @@ export class AttemptReads {
   }
 
   /** Runs the client's write of one key with the condition that its key is as it was read. */
-  async writeUnchanged<T extends { readonly revision: number }>(
+  writeUnchanged<T extends { readonly revision: number }>(
     key: Key,
     { ifExists }: WriteConditions,
     write: (condition: WriteConditions) => Promise<T>,
   ): Promise<T> {
-    const name = keyString(key)
-    const { revision } = this.#keys.get(name)!
-    if (ifExists === true && revision === 0) this.#checkUnread(rangeOfKey(name))
-    const result = await write({ ifRevision: revision, ifExists: false }).catch((error: unknown) => {
-      if (!hasCode(error, 'PRECONDITION_FAILED') || error.details['reason'] === 'fenced') throw error
-      const message = `${JSON.stringify(keyText(key))} has changed since the function of the transaction read it; write it through tx, so that the function runs again`
-      throw new ClientError(error.code, message, error)
-    })
-    this.#keys.set(name, { revision: 'deleted' in result ? 0 : result.revision, lease: undefined })
-    return result
+    const state = this.#keys.get(keyString(key))!
+    const send = async (): Promise<T> => {
+      if (ifExists === true && state.revision === 0) rejectMisuse('BYPASSED_TRANSACTION')
+      const result = await write({ ifRevision: state.revision, ifExists: false }).catch((error: unknown) => {
+        if (!hasCode(error, 'PRECONDITION_FAILED') || error.details['reason'] === 'fenced') throw error
+        const message = `${JSON.stringify(keyText(key))} has changed since the function of the transaction read it; write it through tx, so that the function runs again`
+        throw new ClientError(error.code, message, error)
+      })
+      state.revision = 'deleted' in result ? 0 : result.revision
+      state.lease = undefined
+      return result
+    }
+    return (state.writing = state.writing?.then(send, send) ?? send())
   }
 
-  /** Throws if the client's `deleteRange` or `txn` would replace a read key without testing it for equality. */
+  /** Throws if the client's `deleteRange` or `txn` could replace a key that has changed since it was read. */
   checkWrite(operation: TxnOperation, compared: readonly Compare[] = []): void {
-    if (operation.op === 'txn')
-      for (const inner of [...operation.success, ...operation.failure])
-        this.checkWrite(inner, [...compared, ...operation.compares])
+    if (operation.op === 'txn') {
+      const exact = operation.compares.filter(({ operator, target }) => operator === '=' && EXACT_TARGETS.has(target))
+      for (const inner of operation.success) this.checkWrite(inner, [...compared, ...exact])
+      for (const inner of operation.failure) this.checkWrite(inner, compared)
+    }
     if (operation.op !== 'put' && operation.op !== 'delete' && operation.op !== 'delete-range') return
     const written = 'key' in operation ? rangeOfKey(operation.key) : operation.range
-    const isProtected = compared.some(({ range, operator }) => operator === '=' && rangesOverlap(range, written))
-    if (!isProtected) this.#checkUnread(written)
+    if (!compared.some(({ range }) => rangesOverlap(range, written))) this.#checkUnread(written)
   }
 
   #listingOf(key: KeyString): RangeRead | undefined {
