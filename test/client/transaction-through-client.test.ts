@@ -34,6 +34,10 @@ const READS = {
   'getJson in a nested transaction': () => client.transaction(() => client.getJson('n/k')),
   'list in a doubly nested transaction': () =>
     client.transaction(() => client.transaction(() => find(client.list('n/')))),
+  'a nested transaction that throws': () =>
+    client
+      .transaction(async (tx) => Promise.reject(Object.assign(new Error('too low'), { read: await tx.getJson('n/k') })))
+      .catch((error) => error.read),
   'op.getJson': () => inTxn(op.getJson('n/k')),
   'a nested op.range': async () =>
     find(
@@ -138,6 +142,65 @@ it('concurrent functions can each take a number in a nested transaction', async 
   expect([await client.getJson('next'), await client.count('id/')]).toEqual([3, 3])
 })
 
+const takeNumber = () => client.transaction(next)
+
+describe('a nested update', () => {
+  it.each([
+    ['directly', takeNumber],
+    ['two levels down', () => client.transaction(takeNumber)],
+    ['with add', () => client.transaction(async (tx) => [(await tx.getJson('next')) + 1, tx.add('next')][0])],
+  ])('counts as a read of its result, %s', async (_, take) => {
+    await rival.put('next', '0')
+    let runs = 0
+    await client.transaction(async (tx) => {
+      const number = await take()
+      if (++runs === 1) await rival.add('next', 100)
+      tx.putJson('next', 2 * number)
+    })
+    expect([runs, await client.getJson('next')]).toEqual([2, 204])
+  })
+
+  it.each([
+    ['get', () => client.get('next')],
+    ['count', () => client.count('ne')],
+  ])('can be repeated after a %s of its key', async (_, read) => {
+    const body = async (tx) => {
+      await read()
+      await Promise.all([takeNumber(), takeNumber()])
+      await rival.add('next', 100)
+      tx.putJson('next', 2 * (await takeNumber()))
+    }
+    await client.transaction(body, { attempts: 1 })
+    expect(await client.getJson('next')).toBe(206)
+  })
+
+  it('fails at its first conflict if the outer read is outdated, and is retried after any other', async () => {
+    for (const [changed, expected] of [
+      ['next', [1, 'PRECONDITION_FAILED']],
+      ['other', [2, undefined]],
+    ]) {
+      let runs = 0
+      const inner = async (tx) => {
+        await Promise.all([next(tx), tx.get('other')])
+        if (++runs === 1) await rival.add(changed)
+      }
+      const outer = async () => (await client.get('next'), client.transaction(inner))
+      const error = await client.transaction(outer).catch((error) => error)
+      expect([runs, error?.code]).toEqual(expected)
+    }
+  })
+
+  it('does not hide a concurrent change if it only adds', async () => {
+    const body = async (tx) => {
+      await client.get('next')
+      await rival.add('next')
+      await client.transaction((inner) => inner.add('next'))
+      tx.put('next', '0')
+    }
+    await expect(client.transaction(body, { attempts: 1 })).rejects.toMatchObject({ code: 'CONFLICT' })
+  })
+})
+
 it('a value from the history can be written back', async () => {
   const { revision } = await set(1)
   await set(2)
@@ -168,6 +231,7 @@ describe('a write of the client', () => {
     for (const write of [
       () => client.deleteRange({ prefix: 'n/' }),
       () => client.txn().if(when('other').isAbsent).else(op.delete('n/k')).commit(),
+      () => client.txn().if(when('n/k').createRevision('=', 1)).then(op.put('n/k', '')).commit(),
       () => client.txn().if(when('n/k').exists).then(op.put('n/k', '')).commit(),
       () => client.txn().if(when('n/k').isAbsent).else(op.put('n/k', '')).commit(),
       () => client.txn().if(when('n/k').lease('=', undefined)).then(op.put('n/k', '')).commit(),
@@ -193,6 +257,18 @@ describe('a write of the client', () => {
       await Promise.all([client.put('other', ''), client.deleteRange({ prefix: 'o' }), inTxn(op.add('n/k', 1))])
     })
     expect(await client.getJson('n/k')).toBe(8)
+  })
+
+  it('can follow a txn that has compared and written its key', async () => {
+    const ifMissing = when('n/k').createRevision('=', 0)
+    await afterRead(async () => {
+      await client.txn().if(ifMissing).then(op.put('n/k', '1'), op.put('unread', '')).commit()
+      await client.put('n/k', '2')
+      await client.txn().if(when('n/k').value('=', '2')).then(op.delete('n/k')).commit()
+      await rival.put('unread', '')
+      await Promise.all([client.put('n/k', '3'), client.put('unread', '')])
+    })
+    expect(await client.getJson('n/k')).toBe(3)
   })
 
   it('is unchanged if another task makes it, or the function has returned', async () => {

@@ -5,22 +5,28 @@
 //   client.put(k, await tx.get(k))      the put gets that revision as its condition
 //
 // A key that a listing or a count has covered but not returned only has to be older than that read.
-import type { Compare, KeyRange, TxnOperation } from '../../api/commands.ts'
+import type { AddCommand, Compare, DeleteCommand, KeyRange, PutCommand, TxnOperation } from '../../api/commands.ts'
 import { isInRange, rangeOfKey, rangesOverlap } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { hasCode } from '../connection/supervisor.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
-import { keyString, keyText, type Key } from '../entries/keys.ts'
+import { keyOfString, keyString, keyText, type Key } from '../entries/keys.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { rejectMisuse } from '../errors/misuse.ts'
-import type { WriteConditions } from '../options/options.ts'
+import type { CallOptions, WriteConditions } from '../options/options.ts'
 import { FunctionScope } from '../sessions/function-scope.ts'
+
+export type SingleKeyCommand = AddCommand | DeleteCommand | PutCommand
 
 interface KeyState {
   /** 0 for a missing key. */
   revision: number
   lease: string | undefined
+  /** The attempt that has recorded this state. A nested transaction inherits those of the outer function. */
+  readonly owner: AttemptReads
+  /** A `txn` or a nested transaction has written this revision. The next read replaces it. */
+  readonly isWritten: boolean
   /** The client's latest write of the key. The next one needs its revision. */
   writing?: Promise<unknown>
 }
@@ -33,6 +39,12 @@ interface RangeRead {
 
 /** The other properties of a key can stay the same when its value changes. */
 const EXACT_TARGETS: ReadonlySet<Compare['target']> = new Set(['modRevision', 'version', 'value'])
+
+const isExact = ({ operator, target, operand }: Compare): boolean =>
+  operator === '=' && (EXACT_TARGETS.has(target) || (target === 'createRevision' && operand === 0))
+
+const changedMessage = (key: Key): string =>
+  `${JSON.stringify(keyText(key))} has changed since the function of the transaction read it; write it through tx, so that the function runs again`
 
 export const ATTEMPT_SCOPE = new FunctionScope<AttemptReads>()
 
@@ -59,12 +71,32 @@ export class AttemptReads {
     this.#ranges = outer === undefined ? [] : [...outer.#ranges]
   }
 
-  /** Passes the reads to the outer transaction, except those of the keys that it replaces. */
-  end(written: ReadonlyMap<KeyString, unknown>): void {
+  /** Passes the reads to the outer function, which is about to receive this attempt's result or error. */
+  end(): void {
     const outer = this.#outer
     if (outer === undefined) return
-    for (const [key, state] of this.#keys) if (!written.has(key)) outer.addKey(key, state)
+    for (const [key, state] of this.#keys) {
+      if (state.owner !== this) continue
+      if (state.isWritten) outer.#keys.set(key, { ...state, owner: outer })
+      else outer.addKey(key, state)
+    }
     outer.#ranges.push(...this.#ranges.filter((read) => !outer.#ranges.includes(read)))
+  }
+
+  /** Throws after a conflict if no retry can succeed, because a read of the outer function is outdated. */
+  async checkInherited(writes: readonly SingleKeyCommand[], options: CallOptions): Promise<void> {
+    for (const { key: name } of writes) {
+      const state = this.#keys.get(name)
+      if (state === undefined || state !== this.#outer?.stateOf(name)) continue
+      const key = keyOfString(name)
+      const revision = (await this.core.get(key, options))?.revision ?? 0
+      if (revision !== this.#outer.stateOf(name)!.revision)
+        throw new ClientError('PRECONDITION_FAILED', changedMessage(key), { outcome: 'not-applied', retryable: false })
+    }
+  }
+
+  get isNested(): boolean {
+    return this.#outer !== undefined
   }
 
   get isReading(): boolean {
@@ -83,10 +115,17 @@ export class AttemptReads {
   }
 
   addKey(key: KeyString, entry: Pick<Entry, 'revision' | 'lease'> | undefined): void {
+    if (this.#keys.get(key)?.isWritten === false) return
     const revision = entry?.revision ?? 0
     // The function may rely on an earlier listing, which lacked this version of the key.
-    if (this.#keys.has(key) || revision > (this.#listingOf(key)?.revision ?? Infinity)) return
-    this.#keys.set(key, { revision, lease: entry?.lease })
+    if (!this.#keys.has(key) && revision > (this.#listingOf(key)?.revision ?? Infinity)) return
+    this.#keys.set(key, { revision, lease: entry?.lease, owner: this, isWritten: false })
+  }
+
+  /** Records a committed write that has compared its key, so that later writes do not take it for a conflict. */
+  addWrite({ op, key }: SingleKeyCommand, revision: number): void {
+    if (this.unchanged(key) === undefined) return
+    this.#keys.set(key, { revision: op === 'delete' ? 0 : revision, lease: undefined, owner: this, isWritten: true })
   }
 
   addRange(range: KeyRange, revision: number, entries: readonly Entry[] = []): void {
@@ -126,8 +165,7 @@ export class AttemptReads {
       if (ifExists === true && state.revision === 0) rejectMisuse('BYPASSED_TRANSACTION')
       const result = await write({ ifRevision: state.revision, ifExists: false }).catch((error: unknown) => {
         if (!hasCode(error, 'PRECONDITION_FAILED') || error.details['reason'] === 'fenced') throw error
-        const message = `${JSON.stringify(keyText(key))} has changed since the function of the transaction read it; write it through tx, so that the function runs again`
-        throw new ClientError(error.code, message, error)
+        throw new ClientError(error.code, changedMessage(key), error)
       })
       state.revision = 'deleted' in result ? 0 : result.revision
       state.lease = undefined
@@ -139,7 +177,7 @@ export class AttemptReads {
   /** Throws if the client's `deleteRange` or `txn` could replace a key that has changed since it was read. */
   checkWrite(operation: TxnOperation, compared: readonly Compare[] = []): void {
     if (operation.op === 'txn') {
-      const exact = operation.compares.filter(({ operator, target }) => operator === '=' && EXACT_TARGETS.has(target))
+      const exact = operation.compares.filter(isExact)
       for (const inner of operation.success) this.checkWrite(inner, [...compared, ...exact])
       for (const inner of operation.failure) this.checkWrite(inner, compared)
     }
