@@ -103,7 +103,8 @@ export class KeptRegistration implements UpdatableRegistration {
 
   constructor(core: ClientCore, key: Key, value: string | Uint8Array, options: RegistrationOptions) {
     checkOptions(options, ALLOWED.line)
-    this.#put = this.#accepted = putCommand(key, ownCopy(valueBytes(value)), {})
+    const put = putCommand(key, value, {})
+    this.#put = this.#accepted = { ...put, value: ownCopy(put.value) }
     core.drain.admit('keepRegistered')
     this.#core = core
     this.#ttlMs = options.ttlMs
