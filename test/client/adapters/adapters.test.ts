@@ -41,6 +41,7 @@ test('the Keyv store honors TTLs and clears only its own namespace', async () =>
 })
 
 test('the unstorage driver stores text and bytes with TTLs, and reports all changes', async () => {
+  await client.put('outside', '')
   const driver = quorateDriver({ client, prefix: 'mine/' })
   const seen = []
   const unwatch = await driver.watch((event, key) => seen.push(`${event} ${key}`))
@@ -55,7 +56,7 @@ test('the unstorage driver stores text and bytes with TTLs, and reports all chan
   await cluster.settled()
   expect(seen).toEqual(['update s1:a', 'update s2:a', 'remove s1:a', 'remove s2:a'])
   await unwatch()
-  expect(await client.count({ prefix: 'keyv/' })).toBeGreaterThan(0)
+  expect(await client.delete('outside')).toMatchObject({ deleted: true })
 })
 
 const keyvOf = (prefix, options) =>
