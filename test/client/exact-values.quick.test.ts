@@ -90,3 +90,8 @@ it.each([true, false])('a reused buffer does not change a pending write, with se
     expect((await own.get(`k${at}`))?.text(), `case ${at}`).toBe('a')
   }
 })
+
+it('a long integer that a number holds exactly is accepted', async () => {
+  await client.put('power', String(2n ** 60n))
+  expect(await client.getJson('power')).toBe(2 ** 60)
+})

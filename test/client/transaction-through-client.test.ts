@@ -287,3 +287,20 @@ describe('a write of the client', () => {
     await client.transaction(() => (hasReturned.resolve(), late))
   })
 })
+
+it('a transaction commits after a read that has failed', async () => {
+  await rival.put('n/k', 'not JSON')
+  await client.transaction(async (tx) => tx.putJson('n/k', await tx.getJson('n/k').catch(() => 1)))
+  expect(await client.getJson('n/k')).toBe(1)
+})
+
+it("a nested transaction does not pass an outdated read back after its sibling's commit", async () => {
+  const body = async (tx) => {
+    await takeNumber()
+    const second = takeNumber()
+    await client.transaction(() => second)
+    tx.putJson('next', 10 * (await second))
+  }
+  await client.transaction(body, { attempts: 1 })
+  expect(await client.getJson('next')).toBe(20)
+})
