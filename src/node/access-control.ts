@@ -59,7 +59,8 @@ export class AccessControl {
 
   /** Called periodically. */
   sweep(elapsedMs: number): void {
-    if (this.#reviews.advance(elapsedMs) && this.#context.auth.mode !== 'off') this.#open.review()
+    const { auth, closedReason } = this.#context
+    if (this.#reviews.advance(elapsedMs) && (auth.mode !== 'off' || closedReason !== undefined)) this.#open.review()
   }
 }
 

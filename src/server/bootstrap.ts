@@ -3,7 +3,16 @@
 import { sleep } from '../lib/timers.ts'
 import { messageOf } from '../lib/errors.ts'
 import { checkNoEarlierBackups } from '../backup/schedule/bootstrap-guard.ts'
-import { clusterId, memberId, peerSecrets, tokenMark, type NodeConfig } from './config/index.ts'
+import {
+  clusterId,
+  ConfigError,
+  formatAddress,
+  memberId,
+  needsAccounts,
+  peerSecrets,
+  tokenMark,
+  type NodeConfig,
+} from './config/index.ts'
 import { fatalError } from '../node/errors.ts'
 import { parseDiscoveryResponse, type DiscoveryResponse } from '../node/members/discovery.ts'
 import type { Clock, Logger, LostCluster, MemberInfo } from '../node/ports.ts'
@@ -36,7 +45,7 @@ export async function findJoinTarget(
   config: NodeConfig,
   logger: Logger,
   network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
-  mustExist = false,
+  { mustExist = false, isStore = false } = {},
 ): Promise<JoinTarget | undefined> {
   const { dataDir, whenLost } = config
   const directory = await awaitDisk(inspectDirectory(dataDir), 'the data directory', logger)
@@ -47,10 +56,22 @@ export async function findJoinTarget(
     await retire(config, logger, 'this node was removed from its cluster')
   }
   const incarnation = directory.kind === 'unused' ? directory.incarnation : undefined
-  const target = await new ClusterSearch(config, logger, network, incarnation).run()
+  const target = await new ClusterSearch(config, logger, network, incarnation).run(() => {
+    // The settings of a machine do not decide whether an additional store has accounts.
+    if (!isStore) checkAccessChoice(config)
+  })
   if (target !== undefined && directory.kind === 'unused')
     await retire(config, logger, 'this directory was initialized for a different cluster')
   return target
+}
+
+/** A new cluster has no accounts, so without a first admin token it would stay closed. */
+function checkAccessChoice(config: NodeConfig): void {
+  if (!needsAccounts(config) || config.adminTokenHash !== undefined) return
+  throw new ConfigError([
+    `--listen ${formatAddress(config.listen)} is not a loopback address, so a new cluster needs a choice. To enforce accounts, give all nodes ` +
+      '--admin-token-file with a token from "openssl rand -hex 32". To give full access to anyone who can reach them, set QUORATE_OPEN_ACCESS=yes',
+  ])
 }
 
 /**
@@ -125,13 +146,14 @@ class ClusterSearch {
     this.#founderId = isFounder ? memberId(clusterId(clusterToken, initialCluster), name) : undefined
   }
 
-  async run(): Promise<JoinTarget | undefined> {
+  /** @param checkSettings Throws if this node must not bootstrap a cluster. */
+  async run(checkSettings = (): void => {}): Promise<JoinTarget | undefined> {
     const addresses = addressesToProbe(this.#config)
     let warnAtMs = this.#clock.now() + PROBE_EVERY_MS
     for (let timeoutMs = PROBE_TIMEOUT_MS; ; timeoutMs = Math.min(2 * timeoutMs, PROBE_TIMEOUT_MS_MAX)) {
       const best = await this.#findCluster(addresses, timeoutMs)
       if (best !== undefined) return this.#decide(best)
-      if (this.#founderId !== undefined) return this.#bootstrapOrJoin(addresses)
+      if (this.#founderId !== undefined) return this.#bootstrapOrJoin(addresses, checkSettings)
       if (this.#clock.now() >= warnAtMs) {
         const reasons = [...addresses].map((address) => this.#reasons.get(address) ?? `${address}: no response yet`)
         this.#logger.warn({}, `waiting for a member of a running cluster: ${reasons.join('; ')}`)
@@ -161,8 +183,9 @@ class ClusterSearch {
    * A node that starts to bootstrap still finds a cluster that the probe missed, because it keeps dialling its peers. A
    * node that must not bootstrap exits instead, so it first probes again.
    */
-  async #bootstrapOrJoin(addresses: ReadonlySet<string>): Promise<JoinTarget | undefined> {
+  async #bootstrapOrJoin(addresses: ReadonlySet<string>, checkSettings: () => void): Promise<JoinTarget | undefined> {
     try {
+      checkSettings()
       await this.#checkBackups()
       return undefined
     } catch (error) {

@@ -29,6 +29,8 @@ export interface ChildExit {
 export class Child {
   readonly exited: Promise<ChildExit>
   isStopping = false
+  /** Whether the node served only admin tokens when it last reported. */
+  isClosed = false
   readonly #process: ChildProcess
   readonly #calls: PendingCalls<ChildRequest>
   /** At most one query of each kind is outstanding, so that requests do not accumulate for a suspended process. */
@@ -63,7 +65,9 @@ export class Child {
 
   /** Resolves with null while the node is starting, and with undefined if the process does not respond. */
   async report(): Promise<ChildReport | null | undefined> {
-    return (await this.#query('report', REPORT_TIMEOUT_MS)) as ChildReport | null | undefined
+    const report = (await this.#query('report', REPORT_TIMEOUT_MS)) as ChildReport | null | undefined
+    this.isClosed = report?.isClosed ?? this.isClosed
+    return report
   }
 
   /** Resolves with undefined while the node is starting, or if the process does not respond. */

@@ -1,4 +1,4 @@
-// The check behind `/readyz?stores`. After a start, it fails until this machine's nodes of all stores have caught up,
+// The part of `/readyz?stores` that waits. After a start, it fails until this machine's nodes of all stores have caught up,
 // so that a rolling restart does not stop the next machine too early. Once it has passed it never fails again, because
 // a store that fails later must not take `main` out of service. It ignores free space, which is a separate check.
 import { QuorateError } from '../api/errors.ts'
@@ -34,7 +34,7 @@ export class StartupCheck {
     if (performance.now() >= this.#deadlineMs) {
       this.#logger.warn({}, `--store-wait has passed, so /readyz?stores no longer waits, although ${this.state}`)
       this.state = 'ok'
-    } else if (main !== undefined && servesReads(main.node.readiness())) {
+    } else if (main !== undefined && servesReads(main.node.operability())) {
       this.#nextAtMs = Infinity
       try {
         const behind = await this.#behind(main, report)

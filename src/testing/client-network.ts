@@ -4,8 +4,8 @@ import { KEY_OPERATIONS } from '../api/operations/key-operations.ts'
 import { memoryClusters, type MemoryPorts } from '../client/connection/memory-endpoints.ts'
 import type { ClientClock, RoutineTimer, TransportRequest } from '../client/connection/transport.ts'
 import { Prng } from '../lib/prng.ts'
-import { stateChangedBy, type MemoryServer } from '../server/embed/memory-server.ts'
-import { MemoryHttp } from '../server/embed/memory-http.ts'
+import { stateChangedBy } from '../server/embed/memory-server.ts'
+import { MemoryHttp, type MemoryHttpServer } from '../server/embed/memory-http.ts'
 import { ClientConnection, type ServingProcess } from './client-connection.ts'
 import type { LostCall } from './cluster-options.ts'
 import type { VirtualClock, VirtualTimerOptions } from './virtual-clock.ts'
@@ -77,7 +77,7 @@ export class ClientNetwork {
     return { transport, clock: clientClock(this.#clock, link) }
   }
 
-  #serverAt(endpoint: string, client: ClientLink): Pick<MemoryServer, 'serve'> | undefined {
+  #serverAt(endpoint: string, client: ClientLink): MemoryHttpServer | undefined {
     const process = client.isIsolated ? undefined : this.#linkOf(endpoint)?.process
     if (process === undefined) return undefined
     return {

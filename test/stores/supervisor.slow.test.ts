@@ -256,9 +256,9 @@ test('the startup check waits until the stores of the machine vote and are ready
   const stateWith = async (child) => {
     await script(dataDir, child)
     await expect.poll(report).toContainEqual(expect.objectContaining({ child: expect.objectContaining(child) }))
-    return supervisor.startup.state
+    return supervisor.readiness()
   }
-  await expect.poll(() => supervisor.startup.state).toMatch(/caught up here: s1$/)
+  await expect.poll(() => supervisor.readiness()).toMatch(/caught up here: s1$/)
   expect(await stateWith({ isVoter: true, notReady: 'behind' })).not.toBe('ok')
   expect(await stateWith({ isVoter: false, notReady: null })).not.toBe('ok')
   await expect.poll(() => stateWith({ isVoter: true, notReady: null })).toBe('ok')
@@ -267,7 +267,7 @@ test('the startup check waits until the stores of the machine vote and are ready
 
 test('the startup check gives up with a warning', async () => {
   const { supervisor, warnings } = await open(STARTING, ({ create }) => create(), 1_000)
-  await expect.poll(() => supervisor.startup.state).toBe('ok')
+  await expect.poll(() => supervisor.readiness()).toBe('ok')
   expect(warnings).toEqual([expect.stringContaining('--store-wait has passed')])
 })
 

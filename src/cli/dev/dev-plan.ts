@@ -76,6 +76,9 @@ const PER_NODE_VARIABLES = [
   'QUORATE_LOG_FORMAT',
 ]
 
+/** The secret has a directory of its own, which can be hidden from Git. */
+export const peerSecretPath = (dataDir: string): string => join(dataDir, 'secret', 'peer-secret')
+
 export const nodeNames = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `n${at + 1}`)
 
 /** If no node has data, the nodes bootstrap a new cluster. */
@@ -103,6 +106,7 @@ export function planNodes(
     const own = [`--name=${name}`, `--data-dir=${join(dataDir, name)}`]
     const listen = [`--listen=${HOST}:${httpPort(name)}`, `--peer-listen=${peerAddress(name)}`]
     const shared = [`--log-level=${logLevel}`, '--log-format=pretty', '--upgrade=auto', '--when-lost=rejoin']
+    shared.push(`--generated-secret-file=${peerSecretPath(dataDir)}`)
     return {
       name,
       httpPort: httpPort(name),

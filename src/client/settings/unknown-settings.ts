@@ -1,4 +1,5 @@
 // Detects keys under a settings prefix that match no setting, which are usually typos.
+import { editDistance } from '../../lib/edit-distance.ts'
 import type { Entry } from '../entries/entry.ts'
 import { isGroup, unknownFields, type SettingGroup } from './setting-values.ts'
 
@@ -79,18 +80,4 @@ export class UnknownSettings {
     }
     return best.key === '' ? '' : ` (did you mean ${best.key}?)`
   }
-}
-
-/** Returns the Levenshtein distance. */
-function editDistance(a: string, b: string): number {
-  let previous = Array.from({ length: b.length + 1 }, (_, column) => column)
-  for (let row = 0; row < a.length; row++) {
-    const current = [row + 1]
-    for (let column = 0; column < b.length; column++) {
-      const substituted = previous[column]! + (a[row] === b[column] ? 0 : 1)
-      current.push(Math.min(substituted, previous[column + 1]! + 1, current[column]! + 1))
-    }
-    previous = current
-  }
-  return previous[b.length]!
 }

@@ -1,5 +1,5 @@
 // The module's interface: `loadConfig` reads a node's configuration, and `clusterId` and `memberId` derive its ids.
-export { loadConfig } from './node-config.ts'
+export { loadConfig, needsAccounts } from './node-config.ts'
 export { completeConfig } from './partial-config.ts'
 export type { PartialNodeConfig, PublicConfig, PublicLoadedConfig } from './partial-config.ts'
 export type { BackupConfig, LoadedConfig, NodeConfig, TlsConfig } from './node-config.ts'

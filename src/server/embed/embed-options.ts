@@ -76,12 +76,7 @@ export function embeddedConfig(options: EmbedOptions): LoadedConfig {
     ...SMALL_PREALLOCATION,
     ...settings,
   }
-  const loaded = loadConfig({ flags, env: {} })
-  if (options.thread === 'worker' && loaded.config.tls?.mode === 'require')
-    throw new ConfigError([
-      "thread 'worker' and the setting tls 'require' cannot be combined, because clients reach the worker over plain HTTP; use tls 'accept'",
-    ])
-  return loaded
+  return loadConfig({ flags, env: {} })
 }
 
 function validateOptions(options: EmbedOptions): string[] {

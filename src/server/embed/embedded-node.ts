@@ -2,13 +2,15 @@
 import { Client } from '../../client/client.ts'
 import { EMBEDDED_PORTS, type ClientPorts } from '../../client/open-core.ts'
 import type { ClientOptions } from '../../client/options/options.ts'
-import type { Transport } from '../../client/connection/transport.ts'
+import { systemClock } from '../../system-clock.ts'
 import type { ListeningAddress } from '../running-node.ts'
+import { MemoryHttp, type MemoryHttpServer } from './memory-http.ts'
 
 /** Owns the running node, in this thread or in a worker thread. */
 export interface NodeSupervisor extends Pick<EmbeddedNode, 'httpAddress' | 'failed'> {
-  /** Returns the endpoint and transport for a new client. Without a transport, the client uses TCP. */
-  connect(): { readonly endpoint: string; readonly transport?: Transport }
+  readonly name: string
+  /** Undefined while the node cannot be reached. */
+  readonly server: MemoryHttpServer | undefined
   close(): Promise<void>
 }
 
@@ -38,11 +40,16 @@ export class EmbeddedNode implements AsyncDisposable {
   }
 
   /**
-   * Creates a client of this node. It uses no sockets, unless the node runs in a worker thread. It cannot open
-   * additional stores.
+   * Creates a client of this node. It uses no sockets, and cannot open additional stores.
    */
   client(options: Omit<ClientOptions, 'endpoints'> = {}): Client {
-    const { endpoint: endpoints, ...parts } = this.#supervisor.connect()
+    const supervisor = this.#supervisor
+    const endpoints = `http://${supervisor.name}.in-this-process`
+    const transport = new MemoryHttp({
+      serverAt: () => supervisor.server,
+      deliver: (_, arrive) => systemClock.soon(arrive),
+    })
+    const parts = { transport }
     EMBEDDED_PORTS.add(parts)
     const client = new TrackedClient({ followAdvertised: false, ...options, endpoints }, parts, this.#clients)
     this.#clients.add(client)

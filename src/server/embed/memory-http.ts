@@ -7,12 +7,16 @@ import {
   type TransportResponse,
   type TransportStream,
 } from '../../client/connection/transport.ts'
-import type { ResponseSink, MemoryServer, ServedRequest } from './memory-server.ts'
+import type { ResponseSink, ServedRequest } from './memory-server.ts'
+
+export interface MemoryHttpServer {
+  serve(request: TransportRequest, sink: ResponseSink): ServedRequest
+}
 
 /** The in-memory network between clients and nodes. */
 export interface MemoryHttpNetwork {
   /** Returns undefined if no server is listening at the endpoint. */
-  serverAt(endpoint: string): Pick<MemoryServer, 'serve'> | undefined
+  serverAt(endpoint: string): MemoryHttpServer | undefined
   /** Schedules the delivery of a request or of part of a response. Calls `arrive` asynchronously. */
   deliver(endpoint: string, arrive: () => void): void
   /** Returns true to drop the response to this successful request. */

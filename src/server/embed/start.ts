@@ -11,7 +11,6 @@ import {
 } from '../config/index.ts'
 import type { Logger } from '../../node/ports.ts'
 import { createLogger } from '../observability/logger.ts'
-import { WarningLog } from '../observability/warning-log.ts'
 import { loadModule } from '../../package-root.ts'
 import type { RunningNode } from '../running-node.ts'
 import { embeddedConfig, type EmbedOptions } from './embed-options.ts'
@@ -19,8 +18,7 @@ import { EmbeddedNode, type NodeSupervisor } from './embedded-node.ts'
 import { WorkerSupervisor } from './worker-supervisor.ts'
 
 /**
- * Starts a node in this process: `await startNode({ dataDir: 'data' })`. Opens only the ports named in the options, and
- * a loopback port for `thread: 'worker'`.
+ * Starts a node in this process: `await startNode({ dataDir: 'data' })`. Opens only the ports named in the options.
  */
 export function startNode(options: EmbedOptions): Promise<EmbeddedNode>
 /** Starts a node with a hand-written configuration. Omitted optional fields get their defaults. */
@@ -92,19 +90,15 @@ async function acquire(options: EmbedOptions): Promise<EmbeddedNode> {
 }
 
 async function open(options: EmbedOptions, { config: loaded, warnings }: LoadedConfig): Promise<NodeSupervisor> {
-  // The application may change its working directory before the node has started.
-  const config = withAbsolutePaths(loaded)
-  const { logger } = WarningLog.of(options.logger ?? defaultLogger(config))
-  for (const warning of warnings) logger.warn({}, warning)
-  if (options.thread === 'worker') return WorkerSupervisor.start({ ...options, dataDir: config.dataDir }, logger)
   const hasPeers = options.cluster !== undefined || options.join !== undefined
   const hasHttp = typeof options.listen === 'string' || options.settings?.['listen'] !== undefined
   // The default URL would send clients to whichever program has the default port.
-  const advertise = hasHttp || options.settings?.['advertise'] !== undefined ? config.advertise : undefined
-  const { InProcessSupervisor } = await loadModule(import('./supervisor.ts'))
-  const supervisor = new InProcessSupervisor({ ...config, advertise }, logger, { hasHttp, hasPeers })
-  await supervisor.start()
-  return supervisor
+  const advertise = hasHttp || options.settings?.['advertise'] !== undefined ? loaded.advertise : undefined
+  // The application may change its working directory before the node has started.
+  const setup = { config: { ...withAbsolutePaths(loaded), advertise }, warnings, ports: { hasHttp, hasPeers } }
+  const logger = options.logger ?? defaultLogger(loaded)
+  if (options.thread === 'worker') return WorkerSupervisor.start(setup, logger)
+  return (await loadModule(import('./supervisor.ts'))).InProcessSupervisor.start(setup, logger)
 }
 
 function defaultLogger({ name, logLevel, logFormat }: NodeConfig): Logger {

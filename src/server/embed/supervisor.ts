@@ -1,19 +1,19 @@
-// Runs an embedded node in the current thread. Restarts it whenever `quorate serve` would, and connects clients to it
-// without sockets.
-import { systemClock } from '../../system-clock.ts'
-import { withAbsolutePaths } from '../config/absolute-paths.ts'
-import type { NodeConfig } from '../config/index.ts'
+// Runs an embedded node in the current thread. Restarts it whenever `quorate serve` would.
+import type { Logger } from '../../node/ports.ts'
+import { WarningLog } from '../observability/warning-log.ts'
+import type { LoadedConfig, NodeConfig } from '../config/index.ts'
 import { deferred, type Deferred } from '../../lib/deferred.ts'
 import { codeOf, shouldRestart } from '../restart-policy.ts'
 import { startWith, type ListeningAddress, type OpenPorts, type StartedNode } from '../start-node.ts'
 import { MemoryServer } from './memory-server.ts'
-import { MemoryHttp } from './memory-http.ts'
 
-type Log = Parameters<typeof startWith>[1]
+export interface EmbeddedSetup extends LoadedConfig {
+  readonly ports: OpenPorts
+}
 
 export class InProcessSupervisor {
   #config: NodeConfig
-  readonly #log: Log
+  readonly #log: Logger
   readonly #ports: OpenPorts
   readonly #failed: Deferred<Error> = deferred()
   #started: StartedNode | undefined
@@ -21,13 +21,22 @@ export class InProcessSupervisor {
   #restarting: Promise<void> | undefined
   #closing: Promise<void> | undefined
 
-  constructor(config: NodeConfig, log: Log, ports: OpenPorts) {
-    this.#config = withAbsolutePaths(config)
+  private constructor(config: NodeConfig, log: Logger, ports: OpenPorts) {
+    this.#config = config
     this.#log = log
     this.#ports = ports
   }
 
-  async start(): Promise<void> {
+  /** The paths in the configuration must be absolute. Rejects if the node cannot start. */
+  static async start({ config, warnings, ports }: EmbeddedSetup, given: Logger): Promise<InProcessSupervisor> {
+    const { logger } = WarningLog.of(given)
+    for (const warning of warnings) logger.warn({}, warning)
+    const supervisor = new InProcessSupervisor(config, logger, ports)
+    await supervisor.#start()
+    return supervisor
+  }
+
+  async #start(): Promise<void> {
     const started = await startWith(this.#config, this.#log, this.#ports)
     // A restart must keep a port that the system has chosen, because clients know it.
     const { listen } = this.#config
@@ -35,6 +44,10 @@ export class InProcessSupervisor {
     this.#started = started
     this.#server = new MemoryServer({ ...started.services, node: started.node, logger: this.#log })
     void started.failed.then((error) => this.#onStopped(started, error))
+  }
+
+  get name(): string {
+    return this.#config.name
   }
 
   get httpAddress(): ListeningAddress | undefined {
@@ -46,10 +59,9 @@ export class InProcessSupervisor {
     return this.#failed.promise
   }
 
-  /** Returns an in-memory connection for a new client. */
-  connect(): { readonly endpoint: string; readonly transport: MemoryHttp } {
-    const transport = new MemoryHttp({ serverAt: () => this.#server, deliver: (_, arrive) => systemClock.soon(arrive) })
-    return { endpoint: `http://${this.#config.name}.in-this-process`, transport }
+  /** Undefined while the node restarts, and after it has stopped. */
+  get server(): MemoryServer | undefined {
+    return this.#server
   }
 
   close(): Promise<void> {
@@ -75,7 +87,7 @@ export class InProcessSupervisor {
     this.#log.warn({ reason: error.message }, 'restarting the node')
     this.#restarting = started
       .close()
-      .then(() => this.start())
+      .then(() => this.#start())
       .catch((second: Error) => this.#fail(second))
   }
 

@@ -1,19 +1,21 @@
-// Runs an embedded node in a worker thread, so that a blocked main thread does not delay it. Clients connect through a
-// loopback port.
+// Runs an embedded node in a worker thread, so that a blocked main thread does not delay it.
 import { pathToFileURL } from 'node:url'
-import { Worker } from 'node:worker_threads'
-import { formatAddress, isWildcard } from '../config/addresses.ts'
+import { MessageChannel, Worker, type MessagePort } from 'node:worker_threads'
 import { ConfigError } from '../config/index.ts'
-import { present } from '../../lib/assert.ts'
 import { deferred } from '../../lib/deferred.ts'
 import type { Logger } from '../../node/ports.ts'
 import { packageFile } from '../../package-root.ts'
 import type { ListeningAddress } from '../running-node.ts'
-import type { EmbedOptions } from './embed-options.ts'
+import type { EmbeddedSetup } from './supervisor.ts'
+import { RemoteServer } from './worker-requests.ts'
 
 /** The worker's bundled entry point, relative to the package. */
 const PROGRAM = 'dist/bundle/worker.js'
-const ANY_PORT = '127.0.0.1:0'
+
+export interface WorkerSetup {
+  readonly setup: EmbeddedSetup
+  readonly requests: MessagePort
+}
 
 /** An error as plain data, for `postMessage`. */
 export interface SerializedWorkerError {
@@ -24,7 +26,7 @@ export interface SerializedWorkerError {
 }
 
 export type WorkerMessage =
-  | { readonly kind: 'ready'; readonly address: ListeningAddress }
+  | { readonly kind: 'ready'; readonly address: ListeningAddress | undefined }
   | { readonly kind: 'refused' | 'failed' | 'close-failed'; readonly error: SerializedWorkerError }
   | {
       readonly kind: 'log'
@@ -34,36 +36,42 @@ export type WorkerMessage =
     }
 
 export class WorkerSupervisor {
+  readonly name: string
+  /** Undefined once the node has failed or its thread has exited. */
+  server: RemoteServer | undefined
+  httpAddress: ListeningAddress | undefined
   readonly #worker: Worker
   readonly #ended: Promise<void>
   readonly #failed = deferred<Error>()
-  readonly #isListening: boolean
-  #address: ListeningAddress | undefined
   #isClosing = false
   #closeError: Error | undefined
 
-  private constructor(options: EmbedOptions) {
-    const { logger: _logger, reuse: _reuse, thread: _thread, ...rest } = options
-    this.#isListening = typeof options.listen === 'string' || options.settings?.['listen'] !== undefined
+  private constructor(setup: EmbeddedSetup) {
+    const { port1, port2: requests } = new MessageChannel()
+    this.name = setup.config.name
+    this.server = new RemoteServer(port1)
+    port1.once('close', () => (this.server = undefined))
     // The application's Node.js flags must not affect the worker. An empty `execArgv` drops the command-line flags, but
     // NODE_OPTIONS still applies. If it contains --input-type, a file is rejected as the entry point, so the worker
     // evaluates a string that imports the file.
     this.#worker = new Worker(`import(${JSON.stringify(pathToFileURL(packageFile(PROGRAM)).href)})`, {
       eval: true,
       execArgv: [],
-      workerData: { ...rest, listen: options.listen || ANY_PORT },
+      workerData: { setup, requests } satisfies WorkerSetup,
+      transferList: [requests],
     })
+    void this.#failed.promise.then(() => (this.server = undefined))
     this.#ended = new Promise((resolve) => this.#worker.once('exit', () => resolve()))
   }
 
   /** Rejects if the node cannot start. */
-  static async start(options: EmbedOptions, logger: Logger): Promise<WorkerSupervisor> {
-    const supervisor = new WorkerSupervisor(options)
+  static async start(setup: EmbeddedSetup, logger: Logger): Promise<WorkerSupervisor> {
+    const supervisor = new WorkerSupervisor(setup)
     await new Promise<void>((resolve, reject) => {
       const onMessage = (message: WorkerMessage): void => {
         if (message.kind === 'log') return logger[message.level](message.fields, message.message)
         if (message.kind === 'ready') {
-          supervisor.#address = message.address
+          supervisor.httpAddress = message.address
           resolve()
         } else {
           const error = deserializeError(message.error)
@@ -83,18 +91,8 @@ export class WorkerSupervisor {
     return supervisor
   }
 
-  get httpAddress(): ListeningAddress | undefined {
-    return this.#isListening ? this.#address : undefined
-  }
-
   get failed(): Promise<Error> {
     return this.#failed.promise
-  }
-
-  connect(): { readonly endpoint: string } {
-    const { host, port } = present(this.#address, 'the address of a node that has started')
-    // A socket on `::` also accepts IPv4, whereas ::1 does not exist if IPv6 is disabled.
-    return { endpoint: `http://${formatAddress({ host: isWildcard(host) ? '127.0.0.1' : host, port })}` }
   }
 
   async close(): Promise<void> {

@@ -259,10 +259,10 @@ describe('the catalog', () => {
 
   test('is read again by the startup check after a failure', async () => {
     const machine = await Object.assign(new Machine({ storeWaitMs: 9_000 }), { readFailure: NO_LEADER }).start(HOSTED)
-    expect(machine.supervisor.startup.state).toContain('cannot be read')
+    expect(machine.supervisor.readiness()).toContain('cannot be read')
     machine.readFailure = undefined
     await machine.pass(10_000)
-    expect([machine.supervisor.startup.state, machine.warnings]).toEqual(['ok', []])
+    expect([machine.supervisor.readiness(), machine.warnings]).toEqual(['ok', []])
   })
 })
 

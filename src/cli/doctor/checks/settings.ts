@@ -3,6 +3,7 @@
 import { memberDiagnosticsOf, note, stoppingVoter, type DoctorCheck } from '../check.ts'
 
 const IMPACTS: Readonly<Record<string, string>> = {
+  'open-access': 'while accounts are not enforced, only the members with it serve clients',
   tls: 'a member that does not require TLS serves all data over plain HTTP',
   'tls-client-ca': 'some members accept clients that others reject',
   'jwt-issuers-file': 'some members accept JWTs that others reject, or map them to other accounts',

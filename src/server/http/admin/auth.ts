@@ -7,7 +7,7 @@ import type { AuthCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
-import type { NodeFacade } from '../../../node/facade.ts'
+import type { AuthReport, NodeFacade } from '../../../node/facade.ts'
 import { nodeOf, respondWith, submit } from '../commands.ts'
 import type { EndpointCall } from '../context.ts'
 import { endpoint, jsonBody } from '../endpoint.ts'
@@ -81,8 +81,12 @@ export const authEndpoints = [
     handle(call, changes) {
       const command = commandOf(changes)
       const enforces = changes.some((change) => change.kind === 'mode' && change.mode === 'enforce')
-      const stores = enforces ? call.context.services.stores : undefined
-      update(call, command, {}, stores?.checkAllEnforce(nodeOf(call), timeoutMs(call.query)))
+      const addsAccount = changes.some((change) => change.kind === 'account' && change.account !== null)
+      const check = async (node: NodeFacade, withinMs: number): Promise<void> => {
+        if (addsAccount) await checkInitialized(node, withinMs)
+        if (enforces) await call.context.services.stores?.checkAllEnforce(node, withinMs)
+      }
+      update(call, command, {}, check(nodeOf(call), timeoutMs(call.query)))
     },
   }),
   endpoint({
@@ -145,12 +149,25 @@ function update(call: EndpointCall, command: AuthCommand, response: object, chec
  * guards against mistakes and is not atomic with the write.
  */
 async function checkOwner(node: NodeFacade, { id, account }: TokenOwner, timeoutMs: number): Promise<void> {
-  await node.admit('admin')
-  // This node may not have applied the earlier registration yet.
-  await callNode((done) => node.inspect({ ...DEFAULT_READ, timeoutMs }, () => undefined, done))
-  const owner = node.permissions().tokens.find((token) => token.id === id)?.account
+  const owner = (await currentPermissions(node, timeoutMs)).tokens.find((token) => token.id === id)?.account
   if (owner !== undefined && owner !== account)
     throw new QuorateError('CONFLICT', `This token belongs to the account ${owner}. Omit token to create a new one.`)
+}
+
+/** Once an account exists, only an admin token can change accounts, so the first account must come with one. */
+async function checkInitialized(node: NodeFacade, timeoutMs: number): Promise<void> {
+  if ((await currentPermissions(node, timeoutMs)).accounts.length === 0)
+    throw new QuorateError(
+      'CONFLICT',
+      'There is no administrator yet. Run quorate auth init before you create accounts.',
+    )
+}
+
+/** This node may not have applied the latest change yet. */
+async function currentPermissions(node: NodeFacade, timeoutMs: number): Promise<AuthReport> {
+  await node.admit('admin')
+  await callNode((done) => node.inspect({ ...DEFAULT_READ, timeoutMs }, () => undefined, done))
+  return node.permissions()
 }
 
 function checked<T>(read: () => T): T {

@@ -185,9 +185,12 @@ function sendEtcdHealth({ context, responder, request, reply }: EndpointCall): v
     ? responder.node.liveness().ok && (!failed.has('disk') || ignoresSpace)
     : ok || (ignoresSpace && lacksOnlySpace(report))
   const stores = query.get('stores') === '' || isTrue(query.get('stores')) ? context.services.stores : undefined
-  const isHealthy = isServing && !responder.isLeaving && (stores?.startupCheck() ?? 'ok') === 'ok'
-  const reason = !isHealthy && failed.has('progress') ? { reason: checks['progress'] } : {}
-  responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy), ...reason })
+  const storesCheck = stores?.startupCheck() ?? 'ok'
+  const isHealthy = isServing && !responder.isLeaving && storesCheck === 'ok'
+  const reason = isHealthy
+    ? undefined
+    : [checks['progress'], checks['accounts'], storesCheck].find((one) => one !== 'ok')
+  responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy), reason })
 }
 
 function sendReadiness(call: EndpointCall): void {
