@@ -1,6 +1,6 @@
-// The part of `/readyz?stores` that waits. After a start, it fails until this machine's nodes of all stores have caught up,
-// so that a rolling restart does not stop the next machine too early. Once it has passed it never fails again, because
-// a store that fails later must not take `main` out of service. It ignores free space, which is a separate check.
+// The part of `/readyz?stores` that waits. After a start, it fails until this machine's nodes of all stores have caught
+// up, so that a rolling restart does not stop the next machine too early. Once it has passed it never fails again,
+// because a store that fails later must not take `main` out of service. It ignores free space, a separate check.
 import { QuorateError } from '../api/errors.ts'
 import { lacksOnlySpace, type HealthReport } from '../api/json/status.ts'
 import type { Logger } from '../node/ports.ts'

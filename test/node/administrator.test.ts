@@ -67,7 +67,7 @@ it('the first token of an additional store has its origin and creation time', as
 })
 
 describe('a store that is already in use when the file is configured', () => {
-  it('stays open until the operator enforces permissions, even if it has only locks', async () => {
+  it('enforces accounts, and reports a later token that has no effect', async () => {
     const warnings = []
     const logger = { debug: nothing, info: nothing, warn: (_, text) => warnings.push(text), error: nothing }
     const cluster = await MemoryCluster.started(1, { isNew: true, logger })
@@ -78,8 +78,8 @@ describe('a store that is already in use when the file is configured', () => {
     cluster.adminTokenHash = HASH
     await cluster.start('n1')
     await cluster.until(() => cluster.leader !== undefined && cluster.node('n1').permissions().mode !== 'off')
-    expect(cluster.node('n1').permissions()).toMatchObject({ mode: 'permissive', accounts: [{ name: 'admin' }] })
-    expect(await ask(cluster, undefined, put)).toBe('put')
+    expect(cluster.node('n1').permissions()).toMatchObject({ mode: 'enforce', accounts: [{ name: 'admin' }] })
+    expect(await ask(cluster, undefined, put)).toBe('UNAUTHENTICATED')
     // A different token in the file has no effect, which the operator may not expect.
     await cluster.stop('n1')
     cluster.adminTokenHash = 'b'.repeat(64)
@@ -87,6 +87,17 @@ describe('a store that is already in use when the file is configured', () => {
     await cluster.until(() => warnings.some(isOfToken))
     await cluster.advance(3_000)
     expect(warnings.filter(isOfToken)).toHaveLength(1)
+  })
+
+  it('enforces accounts even if only a follower has the file', async () => {
+    const cluster = await MemoryCluster.started(3, { isNew: true })
+    const { leader } = cluster
+    const { name } = cluster.members.find((member) => member.name !== leader)
+    await cluster.stop(name)
+    cluster.adminTokenHash = HASH
+    await cluster.start(name)
+    await cluster.until(() => cluster.node(leader).authMode() === 'enforce')
+    expect(cluster.leader).toBe(leader)
   })
 })
 

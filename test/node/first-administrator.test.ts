@@ -1,9 +1,8 @@
 // For every state of a store: whether it waits for its first administrator, and in which mode that is created.
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { SECURITY_VERSION } from '../../src/api/cluster-version.ts'
-import { initialMeta } from '../../src/kv/index.ts'
+import { QuorateError } from '../../src/api/errors.ts'
 import { FirstAdministrator } from '../../src/node/auth/administrator.ts'
-import { subsetsOf } from '../support/combinations.ts'
 
 const HASH = 'a'.repeat(64)
 const VERSIONS = [SECURITY_VERSION - 1, SECURITY_VERSION, SECURITY_VERSION + 1]
@@ -12,27 +11,51 @@ const UPGRADES = [
   ...['auto', 'manual'].flatMap((mode) => [undefined, ...VERSIONS].map((foundedVersion) => ({ mode, foundedVersion }))),
 ]
 
-function storeWith(uses, clusterVersion) {
-  const count = (use) => Number(uses.includes(use))
-  const revision = initialMeta().revision + count('key')
-  return {
-    auth: { accounts: new Set(uses.filter((use) => use === 'account')), tokens: new Map([['id', { hash: HASH }]]) },
-    coordination: { leaseCount: count('lease'), sessionCount: count('session'), catalog: { version: count('store') } },
-    store: { meta: { revision, lastToken: count('lock'), clusterVersion } },
+function prepare({ accounts = [], stores = [], clusterVersion = SECURITY_VERSION, upgrade }) {
+  const store = {
+    auth: { accounts: new Set(accounts), tokens: new Map([['id', { hash: HASH }]]) },
+    coordination: { catalog: { stores } },
+    store: { meta: { clusterVersion } },
   }
+  const submitted = []
+  const submit = ({ changes, isFirst }, _, done) => submitted.push({ mode: changes.at(-1).mode, isFirst, done })
+  const logger = { debug() {}, error: vi.fn() }
+  return { first: new FirstAdministrator(HASH, { upgrade }, { logger }, store, { submit }), submitted, logger }
 }
 
-it.each(VERSIONS)('at version %i, only an unused store that will get its account is closed to everyone', (version) => {
-  for (const uses of subsetsOf(['account', 'key', 'lease', 'session', 'store', 'lock']))
+it.each(VERSIONS)('at version %i, a store that will get its account is closed to everyone', (clusterVersion) => {
+  for (const accounts of [[], ['admin']])
     for (const upgrade of UPGRADES) {
-      const first = new FirstAdministrator(HASH, { upgrade }, {}, storeWith(uses, version))
-      const modes = []
-      first.check(({ changes, isFirst }) => modes.push([changes.at(-1).mode, isFirst]))
-      const hasAccounts = version >= SECURITY_VERSION
-      const getsAccounts = hasAccounts || upgrade?.mode === 'auto' || upgrade?.foundedVersion >= SECURITY_VERSION
-      expect([first.isAwaited, modes], JSON.stringify({ uses, upgrade })).toEqual([
-        uses.length === 0 && getsAccounts,
-        hasAccounts && !uses.includes('account') ? [[uses.length === 0 ? 'enforce' : 'permissive', true]] : [],
+      const { first, submitted } = prepare({ accounts, clusterVersion, upgrade })
+      first.check(true)
+      const canHaveAccounts = clusterVersion >= SECURITY_VERSION
+      const getsAccounts = canHaveAccounts || upgrade?.mode === 'auto' || upgrade?.foundedVersion >= SECURITY_VERSION
+      expect([first.isAwaited, submitted], JSON.stringify({ accounts, upgrade })).toMatchObject([
+        accounts.length === 0 && getsAccounts,
+        canHaveAccounts && accounts.length === 0 ? [{ mode: 'enforce', isFirst: true }] : [],
       ])
     }
+})
+
+it('names the open stores instead of enforcing accounts, but not those that were dropped', async () => {
+  const stores = [
+    { name: 'open', phase: 'running', isOpen: true },
+    { name: 'dropped', phase: 'dropped', isOpen: true },
+    { name: 'enforcing', phase: 'running', isOpen: false },
+  ]
+  const { first, submitted, logger } = prepare({ stores })
+  first.check(true)
+  expect(submitted).toMatchObject([{ mode: 'permissive' }])
+  submitted[0].done({ kind: 'auth-changed' })
+  await expect.poll(() => logger.error.mock.calls).toEqual([[{}, expect.stringContaining('without accounts: open. ')]])
+})
+
+it('makes one attempt at a time, and another after a failure', async () => {
+  const { first, submitted, logger } = prepare({})
+  first.check(true)
+  first.check(true)
+  expect(submitted).toHaveLength(1)
+  submitted[0].done(new QuorateError('NO_LEADER', 'There is no leader.'))
+  await expect.poll(() => (first.check(true), submitted.length)).toBe(2)
+  expect(logger.error).not.toHaveBeenCalled()
 })

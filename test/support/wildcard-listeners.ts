@@ -59,7 +59,7 @@ async function useOutputServer(): Promise<unknown[]> {
 async function useEmbeddedNode(): Promise<unknown> {
   const { startNode } = await import(new URL('../../dist/bundle/index.js', import.meta.url).href)
   const listen = `${hostOf('QUORATE_LISTEN')}:0`
-  const settings = { 'ballast-size': '0', 'log-level': 'error' }
+  const settings = { 'ballast-size': '0', 'log-level': 'error', 'open-access': 'yes' }
   const node = await startNode({ dataDir: join(directory, 'embedded'), listen, thread: 'worker', settings })
   await node.client({ timeoutMs: 30_000 }).put('key', 'value')
   await node.close()

@@ -1,4 +1,4 @@
-// `quorate auth mode`. A node on a network address closes when accounts are no longer enforced, so the command asks first.
+// `quorate auth mode`. It asks before it closes the nodes that need enforced accounts.
 import type { AuthMode } from '../../api/auth.ts'
 import { confirm } from '../data/read-stdin.ts'
 import type { DataIo } from '../shared/data-io.ts'

@@ -1,5 +1,5 @@
 // Combines the catalog and the reports of the machines into the status of each store.
-import { closedStore } from '../../node/errors.ts'
+import { closedText } from '../../api/closed-node.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { StoreHealth, StoreList, StoreLocation, StoreStatus } from '../../api/json/stores.ts'
 import { isLive, machineOfMember, storeMemberName, type StoreRow } from '../../api/stores.ts'
@@ -209,8 +209,7 @@ function problemsOf(store: ObservedStore, reports: MachineReports, members: read
     else if (child === null) problems.push(`The node on ${machine} is starting, waiting to join, or not responding.`)
     else if (child.notReady !== null)
       problems.push(`The node on ${machine} is not ready: ${child.notReady.replace(/\.$/, '')}.`)
-    else if (child.isClosed === true)
-      problems.push(`The node on ${machine} serves only admin tokens: ${closedStore(name)}.`)
+    else if (child.isClosed === true) problems.push(`The node on ${machine} ${closedText(name)}.`)
   }
   for (const { machine, child } of copies)
     for (const kind of child?.faults ?? [])

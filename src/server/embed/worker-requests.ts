@@ -15,9 +15,8 @@ type ServerMessage =
 const WINDOW_BYTES = 512 * 1024
 
 /** Returns a function that sends a message. Those of one turn travel together, and wake the other thread once. */
-function connect<Sent, Received>(port: MessagePort, receive: (message: Received) => void): (message: Sent) => void {
-  const queue: Sent[] = []
-  port.on('message', (messages: Received[]) => messages.forEach(receive))
+function senderOf(port: MessagePort): (message: ClientMessage | ServerMessage) => void {
+  const queue: unknown[] = []
   return (message) => {
     if (queue.push(message) === 1) process.nextTick(() => port.postMessage(queue.splice(0)))
   }
@@ -33,7 +32,8 @@ export class RemoteServer implements MemoryHttpServer {
   #lastId = 0
 
   constructor(port: MessagePort) {
-    this.#send = connect(port, (message: ServerMessage) => this.#receive(message))
+    this.#send = senderOf(port)
+    port.on('message', (messages: ServerMessage[]) => messages.forEach((message) => this.#receive(message)))
     port.once('close', () => this.#sinks.forEach((_, id) => this.#receive([id, 'break'])))
   }
 
@@ -65,13 +65,15 @@ export class RemoteServer implements MemoryHttpServer {
 /** Runs in the worker thread. `server` returns undefined while the node restarts. */
 export function serveRequests(port: MessagePort, server: () => MemoryServer | undefined): void {
   const open = new Map<number, ServedRequest>()
-  const send = connect<ServerMessage, ClientMessage>(port, (message) => {
+  const send = senderOf(port)
+  port.on('message', (messages: ClientMessage[]) => messages.forEach(receive))
+  const receive = (message: ClientMessage): void => {
     const [id, kind] = message
     if (kind === 'request') return serve(id, message[2])
     if (kind === 'resume') return open.get(id)?.resume()
     open.get(id)?.hangUp()
     open.delete(id)
-  })
+  }
   const serve = (id: number, request: MemoryRequest): void => {
     let sentBytes = 0
     let isFinished = false

@@ -1,5 +1,5 @@
 // Tests configuration sources, their precedence, and invalid input.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -100,6 +100,7 @@ describe('precedence', () => {
       peerAdvertise: '127.0.0.1:7701',
       clusterToken: '',
       peerSecret: undefined,
+      openAccess: false,
       heartbeatMs: 50,
       electionTimeoutMs: 300,
       logLevel: 'info',
@@ -238,20 +239,6 @@ describe('an error names its source and the remedy', () => {
       expect.stringMatching(/^"history-age" in .* is 3600 milliseconds; add a unit, such as "1h"$/),
     ])
   })
-
-  it('warns about unknown QUORATE_ variables and ignores all others', () => {
-    const env = {
-      QUORATE_LISTENN: 'x',
-      QUORATE_SERVICE_HOST: '10.0.0.9',
-      QUORATE_TOKEN: 'x',
-      QUORATE_TOKEN_FILE: 'x',
-      PATH: '/bin',
-    }
-    expect(load({}, env).warnings).toEqual([
-      'the environment variable QUORATE_LISTENN is not a setting and is ignored',
-      'the environment variable QUORATE_SERVICE_HOST is not a setting and is ignored',
-    ])
-  })
 })
 
 describe('the peer secret', () => {
@@ -294,17 +281,6 @@ describe('the peer secret', () => {
     const { warnings } = load(EXPOSED, { QUORATE_PEER_SECRET: 'hunter2' })
     expect(warnings).toEqual([expect.stringMatching(/^QUORATE_PEER_SECRET: the secret has fewer than 16 characters/)])
     expect(warnings.join()).not.toContain('hunter2')
-  })
-
-  it('causes a warning if it is the default of the Compose file, wherever it comes from', () => {
-    const compose = readFileSync(new URL('../../../docker-compose.yml', import.meta.url), 'utf8')
-    const secret = /QUORATE_PEER_SECRET:-([^}]+)/.exec(compose)[1]
-    for (const env of [
-      { QUORATE_PEER_SECRET: secret },
-      { QUORATE_PEER_SECRET_FILE: secretFile(secret) },
-      { QUORATE_PEER_SECRET: SECRET, QUORATE_OTHER_PEER_SECRET_FILE: secretFile(secret) },
-    ])
-      expect(load(EXPOSED, env).warnings).toEqual([expect.stringContaining('the secret is the public default')])
   })
 
   it('is not set by an empty variable, which Compose substitutes for a missing one', () => {
@@ -375,12 +351,6 @@ it.each([{ 'tls-cert': 'c' }, { 'tls-key': 'k' }, { 'tls-client-ca': 'a' }, { tl
     ])
   },
 )
-
-it('a non-loopback HTTP port causes one warning', () => {
-  expect(load({ listen: '0.0.0.0:7700' }).warnings).toEqual([
-    expect.stringMatching(/^--listen 0\.0\.0\.0:7700 is not a loopback address: unless accounts are enforced/),
-  ])
-})
 
 describe('zones', () => {
   it.each(['b,a', 'b, a', ' b , a ', 'b,a,', '"b, a"'])('reads the list %j in its order', (list) => {

@@ -24,6 +24,7 @@ describe('on a loopback listener, Host', () => {
       'localhost.evil.example',
       '127.0.0.1.evil.example',
       '0x7f.1',
+      'intranet',
     ])
       expectInjectedProblem(await app.server.inject(get(host)), 403, 'FORBIDDEN')
   })
@@ -56,6 +57,14 @@ describe('on other listeners, Host', () => {
   it('may be any name', async () => {
     const { app } = await openApp({ isLoopback: false })
     expect((await app.server.inject(get('kv.internal:7700'))).statusCode).toBe(200)
+  })
+
+  it('must be a name that nobody can register if the node advertises a loopback address', async () => {
+    const { app } = await openApp({ isLoopback: false, advertisesLoopback: true })
+    for (const host of ['127.0.0.1', 'n1:7700', 'n1.shop_default', 'host.docker.INTERNAL', 'kv.localhost'])
+      expect((await app.server.inject(get(host))).statusCode, host).toBe(200)
+    for (const host of ['evil.example', 'n1.internal.example', 'a_b.example', 'evil.example.', 'a.b_c.example'])
+      expectInjectedProblem(await app.server.inject(get(host)), 403, 'FORBIDDEN')
   })
 })
 
