@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { Agent, request } from 'undici'
 import { childEnvironment } from '../../src/cli/dev/dev-plan.ts'
 import { Client } from '../../src/client/index.ts'
-import { CertificateAuthority, DAY_MS } from '../../src/server/tls/issue.ts'
+import { DAY_MS } from '../../src/lib/duration.ts'
+import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 import { freePorts, ServerProcess } from '../bench/systems/server-process.ts'
 import { until } from '../bench/systems/system.ts'
 
@@ -29,8 +30,8 @@ export async function startCluster(bin: string, directory: string, flags: readon
     writeFileSync(join(directory, name), content, { mode: 0o600 })
     return join(directory, name)
   }
-  const authority = new CertificateAuthority('soak')
-  const { cert, key } = authority.issue({ name: 'node', hosts: ['127.0.0.1', 'localhost'] })
+  const authority = await CertificateAuthority.create('soak')
+  const { cert, key } = await authority.issue({ name: 'node', hosts: ['127.0.0.1', 'localhost'] })
   const [backups, backupKey] = [join(directory, 'backups'), file('backup.key')]
   mkdirSync(backups)
   const addresses = (await freePorts(2 * NAMES.length)).map((port) => `127.0.0.1:${port}`)

@@ -7,8 +7,8 @@ import { temporaryDirectory } from '../backup/schedule/test-source.ts'
 import { listenApp } from '../server/http/harness.ts'
 import { run } from './data-harness.ts'
 
-const authority = new CertificateAuthority('Servers')
-const credentials = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+const authority = await CertificateAuthority.create('Servers')
+const credentials = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
 
 function saved(text) {
   const path = join(temporaryDirectory(), 'file.pem')

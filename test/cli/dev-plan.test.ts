@@ -31,20 +31,21 @@ describe('the plan', () => {
     expect(new Set(lists)).toEqual(new Set(['--initial-cluster=n1=127.0.0.1:7701,n2=127.0.0.1:7711,n3=127.0.0.1:7721']))
   })
 
-  it('creates a local certificate, and reuses it and its CA until its last day', () => {
+  it('creates a local certificate, and reuses it and its CA until its last day', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
     try {
-      const certificates = prepareCertificates(directory)
+      const certificates = await prepareCertificates(directory)
       const { caFile, certFile, keyFile } = certificates
       const read = () => [caFile, certFile, keyFile].map((path) => readFileSync(path, 'utf8'))
       const [ca, cert, key] = read()
       const leaf = new X509Certificate(cert!)
       expect(leaf.verify(new X509Certificate(ca!).publicKey) && leaf.checkPrivateKey(createPrivateKey(key!))).toBe(true)
       expect([leaf.checkIP('127.0.0.1'), leaf.checkHost('localhost')]).toEqual(['127.0.0.1', 'localhost'])
-      prepareCertificates(directory)
+      await prepareCertificates(directory)
       expect(read()).toEqual([ca, cert, key])
-      writeFileSync(certFile, new CertificateAuthority('Other').issue({ name: 'n1' }).cert)
-      prepareCertificates(directory)
+      const other = await CertificateAuthority.create('Other')
+      writeFileSync(certFile, (await other.issue({ name: 'n1' })).cert)
+      await prepareCertificates(directory)
       expect(read()[0]).not.toBe(ca)
       const flags = planNodes(OPTIONS, undefined, certificates)[1]!.args.filter((arg) => /tls|advertise/.test(arg))
       const advertise = '--advertise=https://127.0.0.1:7710'

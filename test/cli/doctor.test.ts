@@ -212,9 +212,9 @@ it.each([
 })
 
 it('names an expired certificate of a node', async () => {
-  const authority = new CertificateAuthority('CA')
+  const authority = await CertificateAuthority.create('CA')
   const validity = { from: new Date(0), to: new Date(1_000) }
-  const server = createServer(authority.issue({ name: 'n1', hosts: ['127.0.0.1'], ...validity }))
+  const server = createServer(await authority.issue({ name: 'n1', hosts: ['127.0.0.1'], ...validity }))
   await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
   onTestFinished(() => server.close())
   const url = `https://127.0.0.1:${server.address().port}`

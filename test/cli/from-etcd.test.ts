@@ -352,13 +352,15 @@ describe('with accounts', () => {
 
 test('verifies etcd against its CA, and presents a client certificate', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-from-etcd-'))
-  const authority = new CertificateAuthority('etcd')
+  const authority = await CertificateAuthority.create('etcd')
   const saved = (name, text) => {
     writeFileSync(join(directory, name), `\ufeff${text}`)
     return join(directory, name)
   }
   const ca = saved('ca.pem', authority.cert)
-  const [cert, key] = Object.entries(authority.issue({ name: 'n4', hosts: ['127.0.0.1'] })).map((one) => saved(...one))
+  const [cert, key] = Object.entries(await authority.issue({ name: 'n4', hosts: ['127.0.0.1'] })).map((one) =>
+    saved(...one),
+  )
   const flags = { 'tls-cert': cert, 'tls-key': key, 'tls-client-ca': ca }
   const { port, open } = await openNode({ name: 'n4', 'initial-cluster': 'n4=127.0.0.1:7701', ...flags })
   await open().call('KV/Put', { key: bytes('tls/a'), value: bytes('1') })

@@ -10,7 +10,7 @@ import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 import { listenApp } from '../server/http/harness.ts'
 
 const NAME = 'store.test'
-const authority = new CertificateAuthority('Servers')
+const authority = await CertificateAuthority.create('Servers')
 
 const NO_LEADER = JSON.stringify({ code: 'NO_LEADER', outcome: 'not-applied', retryable: true })
 
@@ -56,7 +56,7 @@ class Relay {
 }
 
 async function serve(count: number, protocol = 'http') {
-  const credentials = authority.issue({ name: 'n1', hosts: [NAME] })
+  const credentials = await authority.issue({ name: 'n1', hosts: [NAME] })
   const tls = { mode: 'accept' as const, needsClientCertificate: false, credentials }
   const app = await listenApp({ allowedHosts: [NAME], ...(protocol === 'https' && { tls }) })
   const relays = Array.from({ length: count }, (_, at) => new Relay(`127.0.0.${at + 2}`, app.port))

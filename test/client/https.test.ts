@@ -4,14 +4,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Client, type TlsClientOptions } from '../../src/client/index.ts'
-import { CertificateAuthority, DAY_MS } from '../../src/server/tls/issue.ts'
+import { DAY_MS } from '../../src/lib/duration.ts'
+import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 import { listenApp } from '../server/http/harness.ts'
 
-const authority = new CertificateAuthority('Servers')
-const clients = new CertificateAuthority('Clients')
+const authority = await CertificateAuthority.create('Servers')
+const clients = await CertificateAuthority.create('Clients')
 const issue = (hosts = ['127.0.0.1', 'localhost'], dates = {}) => authority.issue({ name: 'n1', hosts, ...dates })
+const VALID = await issue()
 
-const serve = async ({ credentials = issue(), ...rest } = {}) => {
+const serve = async ({ credentials = VALID, ...rest } = {}) => {
   const tls = { mode: 'accept' as const, needsClientCertificate: false, credentials, ...rest }
   return listenApp({ tls, allowedHosts: ['localhost'] })
 }
@@ -28,7 +30,7 @@ const failureOf = async (client: Client) =>
     (error: unknown) => error,
   )
 
-describe('a client with https endpoints', () => {
+describe('a client with https endpoints', async () => {
   it('reads, writes and watches with the CA given as text, bytes or a file', async () => {
     const { port, node } = await serve()
     const folder = mkdtempSync(join(tmpdir(), 'quorate-https-'))
@@ -54,13 +56,18 @@ describe('a client with https endpoints', () => {
     ['an unknown CA', {}, {}, 'is signed by an untrusted CA'],
     [
       'another name',
-      { credentials: issue(['n1.example']) },
+      { credentials: await issue(['n1.example']) },
       { ca: authority.cert },
       "127.0.0.1 is not in the cert's list",
     ],
     [
       'an expired certificate',
-      { credentials: issue(['127.0.0.1'], { from: new Date(Date.now() - DAY_MS), to: new Date(Date.now() - 1_000) }) },
+      {
+        credentials: await issue(['127.0.0.1'], {
+          from: new Date(Date.now() - DAY_MS),
+          to: new Date(Date.now() - 1_000),
+        }),
+      },
       { ca: authority.cert },
       'has expired',
     ],
@@ -82,7 +89,7 @@ describe('a client with https endpoints', () => {
       code: 'UNAVAILABLE',
       message: expect.stringContaining('this port does not use TLS. Use http://') as string,
     })
-    const tls = { mode: 'require' as const, needsClientCertificate: false, credentials: issue() }
+    const tls = { mode: 'require' as const, needsClientCertificate: false, credentials: await issue() }
     const secure = await listenApp({ tls })
     expect(await failureOf(open(`http://127.0.0.1:${secure.port}`, {}, 300))).toMatchObject({
       code: 'NOT_READY',
@@ -107,16 +114,19 @@ describe('a client with https endpoints', () => {
   })
 
   it('presents its certificate, and picks up a new one without a restart', async () => {
-    const { port } = await serve({ needsClientCertificate: true, credentials: { ...issue(), ca: clients.cert } })
+    const { port } = await serve({
+      needsClientCertificate: true,
+      credentials: { ...(await issue()), ca: clients.cert },
+    })
     const folder = mkdtempSync(join(tmpdir(), 'quorate-https-'))
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
     const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
-    const write = (issuer: CertificateAuthority) => {
-      const issued = issuer.issue({ name: 'app' })
+    const write = async (issuer: CertificateAuthority) => {
+      const issued = await issuer.issue({ name: 'app' })
       writeFileSync(cert, issued.cert)
       writeFileSync(key, issued.key)
     }
-    write(authority)
+    await write(authority)
     const client = open(`https://127.0.0.1:${port}`, { ca: authority.cert, cert, key }, 60_000)
     // The call fails immediately, because a retry cannot supply a certificate.
     expect(await failureOf(client)).toMatchObject({
@@ -125,7 +135,7 @@ describe('a client with https endpoints', () => {
       attempts: 1,
       details: { needs: 'client-certificate' },
     })
-    write(clients)
+    await write(clients)
     await expect.poll(() => failureOf(client)).toBeUndefined()
   })
 
@@ -135,37 +145,38 @@ describe('a client with https endpoints', () => {
       connected.push(subject)
       return { issuersExpireAtMs: Infinity, release: () => {} }
     }
-    const credentials = { ...issue(), ca: clients.cert }
+    const credentials = { ...(await issue()), ca: clients.cert }
     const { port } = await serve({ needsClientCertificate: true, credentials, trackClient })
     const folder = mkdtempSync(join(tmpdir(), 'quorate-https-'))
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
     const file = join(folder, 'app.pem')
-    const write = (name, dates) => writeFileSync(file, Object.values(clients.issue({ name, ...dates })).join(''))
+    const write = async (name, dates) =>
+      writeFileSync(file, Object.values(await clients.issue({ name, ...dates })).join(''))
     const warnings = vi.spyOn(process, 'emitWarning').mockReturnValue()
     onTestFinished(() => warnings.mockRestore())
     // The client chooses a random point in the remaining validity of its certificate. This selects the first.
     const random = vi.spyOn(Math, 'random').mockReturnValue(0)
     onTestFinished(() => random.mockRestore())
-    write('old', { from: new Date(Date.now() - 30 * DAY_MS), to: new Date(Date.now() + DAY_MS) })
+    await write('old', { from: new Date(Date.now() - 30 * DAY_MS), to: new Date(Date.now() + DAY_MS) })
     const client = open(`https://127.0.0.1:${port}`, { ca: authority.cert, cert: file, key: file }, 60_000)
     const afterWrite = (look) => expect.poll(() => client.put('a', 'x').then(look))
     await client.put('a', 'x')
-    write('early', { from: new Date(Date.now() + 3_600_000) })
+    await write('early', { from: new Date(Date.now() + 3_600_000) })
     await afterWrite(() => JSON.stringify(warnings.mock.calls)).toMatch(
       /keeping the previous ones: .*is not valid until/,
     )
-    write('new', {})
+    await write('new', {})
     await afterWrite(() => [...new Set(connected)]).toEqual(['CN=old', 'CN=new'])
   })
 
-  it('rejects invalid TLS options', () => {
+  it('rejects invalid TLS options', async () => {
     const endpoints = 'https://127.0.0.1:1'
-    const { cert, key } = issue()
+    const { cert, key } = await issue()
     for (const [tls, reason] of [
       [{ ca: '/nowhere/ca.pem' }, 'tls.ca cannot be read: ENOENT'],
       [{ ca: key }, 'tls.ca does not contain a PEM certificate'],
       [{ cert }, 'tls.cert and tls.key must be set together'],
-      [{ cert, key: issue().key }, 'tls.key does not contain the key of the certificate in tls.cert'],
+      [{ cert, key: (await issue()).key }, 'tls.key does not contain the key of the certificate in tls.cert'],
       [{ certificate: cert }, 'the option tls must be'],
     ] as const)
       expect(() => new Client({ endpoints, tls })).toThrow(reason)

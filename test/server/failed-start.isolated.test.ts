@@ -22,8 +22,8 @@ import { AUDIENCE, newKey, RULES } from './jwt/issuer.ts'
 const RELEASE_MS = 20_000
 
 const logger = pino({ level: 'silent' })
-const authority = new CertificateAuthority('Test')
-const { cert, key } = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+const authority = await CertificateAuthority.create('Test')
+const { cert, key } = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
 const { jwk } = await newKey()
 
 /** Hundreds of starts would spend most of their time syncing a real disk. */

@@ -3,15 +3,16 @@ import { createPrivateKey, generateKeyPairSync, X509Certificate } from 'node:cry
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
-import { CertificateAuthority, DAY_MS } from '../../src/server/tls/issue.ts'
+import { DAY_MS } from '../../src/lib/duration.ts'
+import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 import { parseMaterial } from '../../src/tls/material.ts'
 import { PemError, readPem, readPemFile } from '../../src/tls/pem.ts'
 import { currentAuthorities, expiresSoon } from '../../src/tls/validity.ts'
 import { casesOf } from '../support/seed.ts'
 
-const root = new CertificateAuthority('Root')
-const issuing = new CertificateAuthority('Issuing', { parent: root })
-const leaf = issuing.issue({ name: 'app' })
+const root = await CertificateAuthority.create('Root')
+const issuing = await CertificateAuthority.create('Issuing', { parent: root })
+const leaf = await issuing.issue({ name: 'app' })
 const given = { ca: root.cert + issuing.cert, cert: leaf.cert + issuing.cert, key: leaf.key }
 
 const parse = (values) =>
@@ -44,15 +45,15 @@ it('understands one file with the key and the chain in any order', () => {
   expect(parse({ cert: all, key: all })).toMatchObject({ credentials: { cert: given.cert }, faults: [], warnings: [] })
 })
 
-it('warns if another root ends the trust in an intermediate', () => {
-  const other = new CertificateAuthority('Other')
+it('warns if another root ends the trust in an intermediate', async () => {
+  const other = await CertificateAuthority.create('Other')
   expect(parse({ ca: issuing.cert + other.cert }).warnings).toEqual([
     expect.stringMatching(/Issuing.* without its root/),
   ])
   for (const ca of [issuing.cert, issuing.cert + other.cert + root.cert]) expect(parse({ ca }).warnings).toEqual([])
 })
 
-describe('names the problem', () => {
+describe('names the problem', async () => {
   const encrypted = (type) =>
     createPrivateKey(leaf.key).export({ type, format: 'pem', cipher: 'aes-256-cbc', passphrase: 'secret' })
 
@@ -61,7 +62,7 @@ describe('names the problem', () => {
     [{ key: encrypted('sec1') }, 'key contains an encrypted private key'],
     [{ key: leaf.cert }, 'key does not contain a PEM private key: its first block is CERTIFICATE'],
     [{ key: leaf.key.slice(0, 100) }, 'the key is truncated or damaged'],
-    [{ key: issuing.issue({ name: 'other' }).key }, 'key does not contain the key of the certificate in cert'],
+    [{ key: (await issuing.issue({ name: 'other' })).key }, 'key does not contain the key of the certificate in cert'],
     [{ cert: leaf.key }, 'cert does not contain a PEM certificate: its first block is PRIVATE KEY'],
     [{ ca: new X509Certificate(root.cert).raw }, 'it is binary'],
     [{ ca: Buffer.alloc(0) }, 'it is empty'],
@@ -139,12 +140,11 @@ it('an expiry is near in the last sixth of the lifetime, and at most 14 days ahe
 const current = (...bundle) =>
   currentAuthorities(bundle.map(({ cert }) => new X509Certificate(cert))).map(({ subject }) => subject.slice(3))
 
-it('the current CAs of a bundle omit the superseded ones', () => {
+it('the current CAs of a bundle omit the superseded ones', async () => {
   const to = new Date(Date.now() + DAY_MS)
-  const [oldRoot, oldIssuing] = [{ to }, { to, parent: root }].map(
-    (options) => new CertificateAuthority('Old', options),
-  )
-  const underOldRoot = new CertificateAuthority('Under', { parent: oldRoot })
+  const oldRoot = await CertificateAuthority.create('Old', { to })
+  const oldIssuing = await CertificateAuthority.create('Old', { to, parent: root })
+  const underOldRoot = await CertificateAuthority.create('Under', { parent: oldRoot })
   expect(current(oldRoot, root)).toEqual(['Root'])
   expect(current(root, oldIssuing)).toEqual(['Old', 'Root'])
   expect(current(root, issuing, oldIssuing)).toEqual(['Issuing', 'Root'])

@@ -5,11 +5,12 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { messageOf } from '../../lib/errors.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
-import { CertificateAuthority, DAY_MS } from '../../server/tls/issue.ts'
+import { DAY_MS } from '../../lib/duration.ts'
+import { CertificateAuthority } from '../../server/tls/issue.ts'
 import { DevError, type DevCertificates } from './dev-plan.ts'
 
 /** Reuses an existing certificate that is valid for at least another day, so that clients can keep trusting its CA. */
-export function prepareCertificates(dataDir: string): DevCertificates {
+export async function prepareCertificates(dataDir: string): Promise<DevCertificates> {
   const directory = join(dataDir, 'tls')
   const files = {
     caFile: join(directory, 'ca.pem'),
@@ -17,8 +18,8 @@ export function prepareCertificates(dataDir: string): DevCertificates {
     keyFile: join(directory, 'key.pem'),
   }
   if (areUsable(files)) return files
-  const authority = new CertificateAuthority('quorate dev')
-  const { cert, key } = authority.issue({ name: 'quorate dev', hosts: ['localhost', '127.0.0.1', '::1'] })
+  const authority = await CertificateAuthority.create('quorate dev')
+  const { cert, key } = await authority.issue({ name: 'quorate dev', hosts: ['localhost', '127.0.0.1', '::1'] })
   try {
     makeDirectories(directory, 0o700)
     writeFileSync(files.keyFile, key, { mode: 0o600 })

@@ -1,7 +1,7 @@
-// Creates a certificate authority (CA) and certificates signed by it, for development and tests only. They are X.509 v3
-// certificates with ECDSA P-256 keys.
-import { createHash, generateKeyPairSync, randomBytes, sign, type KeyObject } from 'node:crypto'
+// Creates a certificate authority (CA) and certificates signed by it, with ECDSA P-256 keys.
+import { createPrivateKey, createPublicKey, generateKeyPairSync, webcrypto } from 'node:crypto'
 import { isIP } from 'node:net'
+import { DAY_MS } from '../../lib/duration.ts'
 
 /** A certificate and its private key, in PEM. */
 export interface KeyedCertificate {
@@ -13,146 +13,75 @@ export interface CertificateSubject {
   readonly name: string
   /** Host names and IP addresses of a server. Client certificates need none. */
   readonly hosts?: readonly string[]
+  /** The private key to certify, in PEM. By default, a new one is generated. */
+  readonly key?: string | undefined
+  /** By default a day ago, which allows for clocks that are behind. */
   readonly from?: Date
+  /** By default in a year. */
   readonly to?: Date
 }
 
-export const DAY_MS = 86_400_000
+const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 
-/** ASN.1 tags. */
-const TAG = {
-  boolean: 0x01,
-  integer: 0x02,
-  bits: 0x03,
-  octets: 0x04,
-  oid: 0x06,
-  utf8: 0x0c,
-  utcTime: 0x17,
-  generalizedTime: 0x18,
-  sequence: 0x30,
-  set: 0x31,
-  /** The base values of context-specific tags `[n]`, in constructed and in primitive form. */
-  context: 0xa0,
-  contextText: 0x80,
-} as const
+export class CertificateAuthority implements KeyedCertificate {
+  readonly cert: string
+  readonly key: string
 
-const OID = {
-  ecdsaWithSha256: '2a8648ce3d040302',
-  commonName: '550403',
-  subjectKeyId: '551d0e',
-  keyUsage: '551d0f',
-  subjectAltName: '551d11',
-  basicConstraints: '551d13',
-  authorityKeyId: '551d23',
-  extendedKeyUsage: '551d25',
-  serverAuth: '2b06010505070301',
-  clientAuth: '2b06010505070302',
-} as const
+  constructor({ cert, key }: KeyedCertificate) {
+    this.cert = cert
+    this.key = key
+  }
 
-/** Encodes one DER element: tag, length and contents. */
-function der(tag: number, ...parts: readonly (Uint8Array | string)[]): Buffer {
-  const content = Buffer.concat(parts.map((part) => (typeof part === 'string' ? Buffer.from(part) : part)))
-  const { length } = content
-  const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff]
-  return Buffer.concat([Uint8Array.of(tag, ...size), content])
-}
+  /** With a `parent`, it is an intermediate CA. CAs with the same name and key verify each other's certificates. */
+  static async create(
+    name: string,
+    { parent, ...options }: Pick<CertificateSubject, 'key' | 'from' | 'to'> & { parent?: CertificateAuthority } = {},
+  ): Promise<CertificateAuthority> {
+    return new CertificateAuthority(await certify({ name, ...options }, parent, true))
+  }
 
-const oid = (hex: string): Buffer => der(TAG.oid, Buffer.from(hex, 'hex'))
-const ALGORITHM = der(TAG.sequence, oid(OID.ecdsaWithSha256))
-
-const nameOf = (text: string): Buffer =>
-  der(TAG.sequence, der(TAG.set, der(TAG.sequence, oid(OID.commonName), der(TAG.utf8, text))))
-
-/** RFC 5280 requires UTCTime, with a two-digit year, for dates before 2050. */
-function timeOf(date: Date): Buffer {
-  const text = `${date.toISOString().replaceAll(/[-:T]|\.\d+Z/g, '')}Z`
-  return date.getUTCFullYear() < 2050 ? der(TAG.utcTime, text.slice(2)) : der(TAG.generalizedTime, text)
-}
-
-function extension(id: string, value: Uint8Array, isCritical = false): Buffer {
-  const critical = isCritical ? [der(TAG.boolean, Uint8Array.of(0xff))] : []
-  return der(TAG.sequence, oid(id), ...critical, der(TAG.octets, value))
-}
-
-/** Encodes `hosts` as dNSName [2] and iPAddress [7] entries. */
-function altNames(hosts: readonly string[]): Buffer {
-  const names = hosts.map((host) => {
-    if (isIP(host) === 0) return der(TAG.contextText + 2, host)
-    return der(TAG.contextText + 7, isIP(host) === 4 ? Uint8Array.from(host.split('.').map(Number)) : ipv6(host))
-  })
-  return der(TAG.sequence, ...names)
-}
-
-function ipv6(host: string): Uint8Array {
-  const [head = [], tail] = host.split('::').map((part) => part.split(':').filter((group) => group !== ''))
-  const gap = Array.from({ length: 8 - head.length - (tail?.length ?? 0) }, () => '0')
-  return Buffer.from([...head, ...gap, ...(tail ?? [])].map((group) => group.padStart(4, '0')).join(''), 'hex')
-}
-
-interface Issuer {
-  readonly name: string
-  readonly key: KeyObject
-  readonly keyId: Uint8Array
+  issue(subject: CertificateSubject): Promise<KeyedCertificate> {
+    return certify(subject, this, false)
+  }
 }
 
 /** Without an issuer, the certificate is self-signed. */
-function build({ name, hosts, from, to }: CertificateSubject, issuer: Issuer | undefined, isAuthority: boolean) {
-  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-  const keyInfo = publicKey.export({ type: 'spki', format: 'der' })
-  const keyId = createHash('sha1').update(keyInfo).digest()
-  const signer = issuer ?? { name, key: privateKey, keyId }
-  const serial = randomBytes(16)
-  // The serial number must be positive, and DER forbids a leading zero byte.
-  serial[0] = (serial[0]! & 0x3f) | 0x40
-  const usage = der(TAG.sequence, ...[OID.serverAuth, OID.clientAuth].map(oid))
-  const extensions = [
-    extension(
-      OID.basicConstraints,
-      der(TAG.sequence, ...(isAuthority ? [der(TAG.boolean, Uint8Array.of(0xff))] : [])),
-      true,
-    ),
-    // keyCertSign and cRLSign for a CA; digitalSignature otherwise.
-    extension(OID.keyUsage, der(TAG.bits, isAuthority ? Uint8Array.of(1, 0x06) : Uint8Array.of(7, 0x80)), true),
-    extension(OID.subjectKeyId, der(TAG.octets, keyId)),
-    extension(OID.authorityKeyId, der(TAG.sequence, der(TAG.contextText, signer.keyId))),
-    ...(isAuthority ? [] : [extension(OID.extendedKeyUsage, usage)]),
-    ...(hosts === undefined ? [] : [extension(OID.subjectAltName, altNames(hosts))]),
-  ]
-  const nowMs = Date.now()
-  const body = der(
-    TAG.sequence,
-    der(TAG.context, der(TAG.integer, Uint8Array.of(2))),
-    der(TAG.integer, serial),
-    ALGORITHM,
-    nameOf(signer.name),
-    der(TAG.sequence, timeOf(from ?? new Date(nowMs - DAY_MS)), timeOf(to ?? new Date(nowMs + 365 * DAY_MS))),
-    nameOf(name),
-    keyInfo,
-    der(TAG.context + 3, der(TAG.sequence, ...extensions)),
-  )
-  const signature = sign('sha256', body, signer.key)
-  const cert = pem(der(TAG.sequence, body, ALGORITHM, der(TAG.bits, Uint8Array.of(0), signature)))
-  return { cert, privateKey, keyId }
+async function certify(
+  { name, hosts, key = newKey(), from, to }: CertificateSubject,
+  issuer: KeyedCertificate | undefined,
+  isAuthority: boolean,
+): Promise<KeyedCertificate> {
+  // The library is slow to load, and needs the polyfill first.
+  await import('reflect-metadata')
+  const x509 = await import('@peculiar/x509')
+  const { keyCertSign, cRLSign, digitalSignature } = x509.KeyUsageFlags
+  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage
+  const subject = new x509.Name([{ CN: [{ utf8String: name }] }])
+  const issuerKey = issuer?.key ?? key
+  const pkcs8 = createPrivateKey(issuerKey).export({ type: 'pkcs8', format: 'der' })
+  const altNames = hosts?.map((value) => new x509.GeneralName(isIP(value) === 0 ? 'dns' : 'ip', value))
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject,
+    issuer: issuer === undefined ? subject : new x509.X509Certificate(issuer.cert).subjectName,
+    notBefore: from ?? new Date(Date.now() - DAY_MS),
+    notAfter: to ?? new Date(Date.now() + 365 * DAY_MS),
+    publicKey: publicKeyOf(key),
+    signingKey: await webcrypto.subtle.importKey('pkcs8', pkcs8, ALGORITHM, false, ['sign']),
+    signingAlgorithm: ALGORITHM,
+    extensions: [
+      new x509.BasicConstraintsExtension(isAuthority, undefined, true),
+      // oxlint-disable-next-line typescript/no-unsafe-enum-assignment -- the enum consists of bit flags
+      new x509.KeyUsagesExtension(isAuthority ? keyCertSign | cRLSign : digitalSignature, true),
+      await x509.SubjectKeyIdentifierExtension.create(publicKeyOf(key)),
+      await x509.AuthorityKeyIdentifierExtension.create(publicKeyOf(issuerKey)),
+      ...(isAuthority ? [] : [new x509.ExtendedKeyUsageExtension([serverAuth, clientAuth])]),
+      ...(altNames === undefined ? [] : [new x509.SubjectAlternativeNameExtension(altNames)]),
+    ],
+  })
+  return { cert: `${certificate.toString('pem')}\n`, key }
 }
 
-const pem = (bytes: Buffer): string =>
-  `-----BEGIN CERTIFICATE-----\n${bytes.toString('base64').replaceAll(/.{64}(?=.)/g, '$&\n')}\n-----END CERTIFICATE-----\n`
+const newKey = (): string =>
+  generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
 
-/** A certificate authority whose private key exists only in this object. */
-export class CertificateAuthority {
-  readonly cert: string
-  readonly #issuer: Issuer
-
-  /** With a `parent`, it is an intermediate CA. */
-  constructor(name: string, options: Pick<CertificateSubject, 'from' | 'to'> & { parent?: CertificateAuthority } = {}) {
-    const { parent, ...dates } = options
-    const { cert, privateKey, keyId } = build({ name, ...dates }, parent && parent.#issuer, true)
-    this.cert = cert
-    this.#issuer = { name, key: privateKey, keyId }
-  }
-
-  issue(subject: CertificateSubject): KeyedCertificate {
-    const { cert, privateKey } = build(subject, this.#issuer, false)
-    return { cert, key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string }
-  }
-}
+const publicKeyOf = (key: string): Buffer => createPublicKey(key).export({ type: 'spki', format: 'der' })

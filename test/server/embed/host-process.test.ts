@@ -25,8 +25,8 @@ test('no entry point changes anything process-wide, with every feature enabled',
     return join(directory, name)
   }
   const token = '0123456789abcdef'.repeat(4)
-  const authority = new CertificateAuthority('Trusted')
-  const { cert, key } = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const authority = await CertificateAuthority.create('Trusted')
+  const { cert, key } = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
   file('ca', authority.cert)
   const settings = {
     'tls-cert': file('cert', cert),

@@ -77,7 +77,7 @@ test.each(['main', 'worker'])('a new node on a network address needs a choice in
 
 test.each(['main', 'worker'])('a warning without fields reaches the logger from the %s thread', async (thread) => {
   // A private key among the CAs causes such a warning.
-  const { cert, key } = new CertificateAuthority('Servers').issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const { cert, key } = await (await CertificateAuthority.create('Servers')).issue({ name: 'n1', hosts: ['127.0.0.1'] })
   const file = join(folder, 'node.pem')
   await writeFile(file, cert + key)
   const settings = { 'tls-cert': file, 'tls-key': file, 'tls-client-ca': file }

@@ -40,19 +40,23 @@ test('no setting leaves a relative path in the configuration', () => {
   expect(JSON.stringify(withAbsolutePaths(config))).not.toContain('"relative-')
 })
 
-test('clients find a renewed certificate, and spread their switch over half of the remaining time', () => {
-  const authority = new CertificateAuthority('Test')
+test('clients find a renewed certificate, and spread their switch over half of the remaining time', async () => {
+  const authority = await CertificateAuthority.create('Test')
   const expiresAtMs = 1_000 * Math.floor(Date.now() / 1_000) + 100_000
   const file = join(process.cwd(), 'client.pem')
-  const issue = (toMs) => {
-    const { cert, key } = authority.issue({ name: 'app', from: new Date(Date.now() - 3_600_000), to: new Date(toMs) })
+  const issue = async (toMs) => {
+    const { cert, key } = await authority.issue({
+      name: 'app',
+      from: new Date(Date.now() - 3_600_000),
+      to: new Date(toMs),
+    })
     fs.writeFileSync(file, cert + key)
   }
-  issue(expiresAtMs)
+  await issue(expiresAtMs)
   vi.useFakeTimers({ now: expiresAtMs - 100_000, toFake: ['Date', 'performance'] })
   const clients = Array.from({ length: 40 }, () => new ClientTls({ cert: 'client.pem', key: 'client.pem' }))
   moveOn()
-  issue(expiresAtMs + 3_600_000)
+  await issue(expiresAtMs + 3_600_000)
   const switches = Array.from({ length: 52 }, () => {
     vi.advanceTimersByTime(1_000)
     return clients.filter((client) => client.takeRenewal()).length

@@ -14,7 +14,7 @@ import { until } from '../../support/real-cluster.ts'
 import { bytes, Client } from './harness.ts'
 
 const TOKEN = '0123456789abcdef'.repeat(4)
-const authority = new CertificateAuthority('Trusted')
+const authority = await CertificateAuthority.create('Trusted')
 const directory = mkdtempSync(join(tmpdir(), 'quorate-certificates-'))
 afterAll(() => rmSync(directory, { recursive: true }))
 
@@ -24,7 +24,7 @@ function file(name, text) {
 }
 
 async function start(mode) {
-  const { cert, key } = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const { cert, key } = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
   const flags = {
     'tls-cert': file('cert', cert),
     'tls-key': file('key', key),
@@ -39,8 +39,8 @@ async function start(mode) {
   onTestFinished(() => node.close())
   const { port } = node.httpAddress
   const url = `https://127.0.0.1:${port}`
-  const connectAs = (name, issuer = authority) => {
-    const tls = { ca: authority.cert, ...issuer.issue({ name }) }
+  const connectAs = async (name, issuer = authority) => {
+    const tls = { ca: authority.cert, ...(await issuer.issue({ name })) }
     const [dispatcher, etcd] = [new Agent({ connect: tls }), new Client(url, {}, tls)]
     onTestFinished(async () => {
       etcd.close()
@@ -58,26 +58,26 @@ const POST = { method: 'POST', body: '{"key":"YQ=="}' }
 
 it('maps the common name to an account if the request has no token', async () => {
   const connectAs = await start('common-name')
-  const { etcd, send } = connectAs('admin')
+  const { etcd, send } = await connectAs('admin')
   expect((await send('/v1/kv/a', PUT)).status).toBe(201)
   expect((await send('/v3/kv/put', POST)).status).toBe(200)
   expect((await etcd.call('KV/Range', { key: bytes('a') })).count).toBe(1)
   expect((await etcd.call('Maintenance/Status')).raftIndex).toBeGreaterThan(0)
   expect((await send('/v1/kv/a', { ...PUT, headers: { authorization: 'Bearer wrong' } })).status).toBe(401)
 
-  const stranger = connectAs('nobody')
+  const stranger = await connectAs('nobody')
   expect((await stranger.send('/v1/kv/a', PUT)).status).toBe(401)
   await expect(stranger.etcd.call('KV/Put', { key: bytes('a') })).rejects.toThrow('user name is empty')
   expect(await stranger.etcd.call('Maintenance/Status')).toMatchObject({ dbSize: 1, raftIndex: 0, raftTerm: 1 })
 
-  const untrusted = connectAs('admin', new CertificateAuthority('Trusted'))
+  const untrusted = await connectAs('admin', await CertificateAuthority.create('Trusted'))
   expect((await untrusted.send('/v1/kv/a', PUT)).status).toBe(403)
   expect((await untrusted.send('/health')).status).toBe(200)
 })
 
 it('negotiates HTTP/1.1 with a client that offers both protocols, and still serves it gRPC', async () => {
   const { port } = await start('none')
-  const tls = { ca: authority.cert, ...authority.issue({ name: 'admin' }) }
+  const tls = { ca: authority.cert, ...(await authority.issue({ name: 'admin' })) }
   const socket = connect({ ...tls, host: '127.0.0.1', port, ALPNProtocols: ['h2', 'http/1.1'] })
   await once(socket, 'secureConnect')
   expect(socket.alpnProtocol).toBe('http/1.1')
@@ -88,5 +88,5 @@ it('negotiates HTTP/1.1 with a client that offers both protocols, and still serv
 
 it('ignores the common name by default', async () => {
   const connectAs = await start('none')
-  expect((await connectAs('admin').send('/v1/kv/a', PUT)).status).toBe(401)
+  expect((await (await connectAs('admin')).send('/v1/kv/a', PUT)).status).toBe(401)
 })

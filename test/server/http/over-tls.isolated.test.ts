@@ -4,8 +4,8 @@ import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { dialling } from '../../support/raw-http.ts'
 import { common } from './harness.ts'
 
-const authority = new CertificateAuthority('Quorate test')
-const credentials = authority.issue({ name: 'n1', hosts: ['localhost', '127.0.0.1', '::1'] })
+const authority = await CertificateAuthority.create('Quorate test')
+const credentials = await authority.issue({ name: 'n1', hosts: ['localhost', '127.0.0.1', '::1'] })
 common.options = { tls: { mode: 'accept', needsClientCertificate: false, credentials } }
 dialling.open = (port, host) => ({
   socket: connect({ port, host, ca: authority.cert }),

@@ -24,14 +24,14 @@ import { TOKEN } from '../../support/tls-node.ts'
 import { startIssuer } from '../jwt/issuer.ts'
 import { VIA_NODE } from './harness.ts'
 
-const authority = new CertificateAuthority('Test')
-const AS_ALICE = { ca: authority.cert, ...authority.issue({ name: 'alice' }) }
+const authority = await CertificateAuthority.create('Test')
+const AS_ALICE = { ca: authority.cert, ...(await authority.issue({ name: 'alice' })) }
 const ACCOUNTS = { alice: 'a', bob: 'b', 'app.web': 'a' }
 
 /** Starts a node with every feature that reads a header. Each account may use one key. */
 async function start() {
   const issuer = await startIssuer()
-  const { cert, key } = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const { cert, key } = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
   const flags = {
     name: 'n1',
     'data-dir': join(issuer.directory, 'data'),

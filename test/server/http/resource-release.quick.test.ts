@@ -18,8 +18,8 @@ it('a rejected backup releases its connection for the next stream', async () => 
 })
 
 it('a TLS connection occupies one slot, like a plain connection', async () => {
-  const authority = new CertificateAuthority('Servers')
-  const credentials = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const authority = await CertificateAuthority.create('Servers')
+  const credentials = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
   const tls = { mode: 'accept', needsClientCertificate: false, credentials } as const
   const { port, logged } = await listenApp({ tls, connectionsMax: () => 2 })
   for (let client = 0; client < 2; client++) {
@@ -32,8 +32,8 @@ it('a TLS connection occupies one slot, like a plain connection', async () => {
 })
 
 it('the connection limit learns how many connections are known to be plain', async () => {
-  const authority = new CertificateAuthority('Servers')
-  const credentials = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const authority = await CertificateAuthority.create('Servers')
+  const credentials = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
   const tls = { mode: 'accept', needsClientCertificate: false, credentials } as const
   let countPlain
   const { port, connect } = await listenApp({ tls, connectionsMax: (count) => ((countPlain = count), 10) })

@@ -71,34 +71,37 @@ it('new certificates are presented to later connections', async () => {
   const opening = vi.spyOn(Certificates, 'open')
   opening.mockImplementation((files, options) => open(files, { ...options, everyMs: 20, confirmMs: 5 }))
   onTestFinished(() => opening.mockRestore())
-  const authority = new CertificateAuthority('Servers')
+  const authority = await CertificateAuthority.create('Servers')
   const folder = newFolder()
   const [certFile, keyFile] = ['cert', 'key'].map((name) => join(folder, name))
-  const renew = () => {
-    const { cert, key } = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const renew = async () => {
+    const { cert, key } = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
     writeFileSync(certFile!, cert)
     writeFileSync(keyFile!, key)
   }
-  renew()
+  await renew()
   const { httpAddress } = await started({ 'tls-cert': certFile!, 'tls-key': keyFile! })
   const shown = async () => {
     const { socket } = await openTls(httpAddress.port, { ca: authority.cert })
     return socket.getPeerCertificate().serialNumber
   }
   const first = await shown()
-  renew()
+  await renew()
   await eventually(shown).not.toBe(first)
 })
 
 it('port and disk protection settings take effect', async () => {
-  const [servers, clients] = [new CertificateAuthority('Servers'), new CertificateAuthority('Clients')]
+  const [servers, clients] = [
+    await CertificateAuthority.create('Servers'),
+    await CertificateAuthority.create('Clients'),
+  ]
   const folder = newFolder()
   const file = (name: string, content = '') => {
     writeFileSync(join(folder, name), content)
     return join(folder, name)
   }
   const subject = { name: 'n1', hosts: ['127.0.0.1'] }
-  const { cert, key } = servers.issue(subject)
+  const { cert, key } = await servers.issue(subject)
   const [data, audit] = [newFolder(), file('audit')]
   const { httpAddress } = await started({
     'data-dir': data,
@@ -116,7 +119,7 @@ it('port and disk protection settings take effect', async () => {
   expectProblem(await ask(plain), 503, 'NOT_READY')
   const { connection: unknown } = await openTls(httpAddress.port, { ca: servers.cert })
   expectProblem(await ask(unknown), 403, 'FORBIDDEN')
-  const own = clients.issue(subject)
+  const own = await clients.issue(subject)
   const statusOfOwn = async () => {
     const { connection } = await openTls(httpAddress.port, { ca: servers.cert, ...own })
     return (await ask(connection)).status

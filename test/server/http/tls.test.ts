@@ -17,9 +17,9 @@ import { connectionsOf, expectProblem, listenApp } from './harness.ts'
 import { programFor } from '../../support/programs.ts'
 
 const HOSTS = ['127.0.0.1']
-const authority = new CertificateAuthority('Servers')
-const clients = new CertificateAuthority('Clients')
-const credentials = authority.issue({ name: 'n1', hosts: HOSTS })
+const authority = await CertificateAuthority.create('Servers')
+const clients = await CertificateAuthority.create('Clients')
+const credentials = await authority.issue({ name: 'n1', hosts: HOSTS })
 const trust = { ca: authority.cert }
 
 const appWith = (tls: Partial<HttpsOptions>) =>
@@ -135,8 +135,8 @@ describe('with a client CA', () => {
     const { port, connect, node } = await appWith(tls)
     const invalidClients = [
       [{}, 'the client sent none'],
-      [authority.issue({ name: 'stranger' }), 'certificate was rejected'],
-      [clients.issue({ name: 'late', to: new Date() }), 'certificate expired on'],
+      [await authority.issue({ name: 'stranger' }), 'certificate was rejected'],
+      [await clients.issue({ name: 'late', to: new Date() }), 'certificate expired on'],
     ] as const
     for (const [credentials, reason] of invalidClients) {
       const { connection } = await openTls(port, { ...trust, ...credentials })
@@ -148,7 +148,7 @@ describe('with a client CA', () => {
       await connection.closed()
     }
     expect(node.reads).toEqual([])
-    const { connection } = await openTls(port, { ...trust, ...clients.issue({ name: 'app' }) })
+    const { connection } = await openTls(port, { ...trust, ...(await clients.issue({ name: 'app' })) })
     expect((await ask(connection, '/v1/kv/a')).status).toBe(404)
     // Plain HTTP clients continue to work until HTTPS is required.
     expect((await ask(await connect(), '/v1/kv/a')).status).toBe(404)
@@ -169,7 +169,7 @@ describe('with a client CA', () => {
     it('a resumed session is rejected if its certificate has since expired', async () => {
       const { port } = await appWith(tls)
       const to = new Date(Date.now() + 3_000)
-      const client = { ...trust, ...clients.issue({ name: 'app', to }), maxVersion }
+      const client = { ...trust, ...(await clients.issue({ name: 'app', to })), maxVersion }
       const { status, session } = await openedWith(port, client)
       expect(status).toBe(404)
       vi.useFakeTimers({ now: to.getTime() + 1_000, toFake: ['Date'] })
@@ -183,7 +183,11 @@ describe('with a client CA', () => {
 
     it('a rejected certificate is verified again on the next connection', async () => {
       const { port } = await appWith(tls)
-      const early = { ...trust, ...clients.issue({ name: 'app', from: new Date(Date.now() + 3_600_000) }), maxVersion }
+      const early = {
+        ...trust,
+        ...(await clients.issue({ name: 'app', from: new Date(Date.now() + 3_600_000) })),
+        maxVersion,
+      }
       const { status, session } = await openedWith(port, early)
       expect(status).toBe(403)
       expect((await openTls(port, { ...early, session })).socket.isSessionReused()).toBe(false)
@@ -191,7 +195,7 @@ describe('with a client CA', () => {
 
     it('new certificates and a new client CA apply to new connections, including resumed sessions', async () => {
       const { port, app } = await appWith(tls)
-      const client = { ...trust, ...clients.issue({ name: 'app' }), maxVersion }
+      const client = { ...trust, ...(await clients.issue({ name: 'app' })), maxVersion }
       const before = await openedWith(port, client)
       expect(before.status).toBe(404)
       const { session } = before
@@ -200,12 +204,12 @@ describe('with a client CA', () => {
       expect(resumed.socket.isSessionReused()).toBe(true)
       expect((await ask(resumed.connection, '/v1/kv/a')).status).toBe(404)
 
-      const others = new CertificateAuthority('Other clients')
-      app.useCredentials({ ...authority.issue({ name: 'n1 again', hosts: HOSTS }), ca: others.cert })
+      const others = await CertificateAuthority.create('Other clients')
+      app.useCredentials({ ...(await authority.issue({ name: 'n1 again', hosts: HOSTS })), ca: others.cert })
       const after = await openTls(port, { ...client, session })
       expect(after.socket.getPeerCertificate().subject.CN).toBe('n1 again')
       expectProblem(await ask(after.connection, '/v1/kv/a'), 403, 'FORBIDDEN')
-      const { connection } = await openTls(port, { ...trust, ...others.issue({ name: 'app' }) })
+      const { connection } = await openTls(port, { ...trust, ...(await others.issue({ name: 'app' })) })
       expect((await ask(connection, '/v1/kv/a')).status).toBe(404)
       expect((await ask(before.connection, '/v1/kv/a')).status).toBe(404)
     })

@@ -394,8 +394,8 @@ describe('the keys', () => {
   })
 
   it('come over HTTPS, with the current CA and token', async () => {
-    const authority = new CertificateAuthority('issuer CA')
-    const { cert, key } = authority.issue({ name: 'issuer', hosts: ['127.0.0.1'] })
+    const authority = await CertificateAuthority.create('issuer CA')
+    const { cert, key } = await authority.issue({ name: 'issuer', hosts: ['127.0.0.1'] })
     const issuer = await startIssuer(() => createServer({ cert, key }), 'https')
     const { issuers, check } = await open(issuer)
     async function expectFailure(pattern) {

@@ -8,10 +8,11 @@ import { connect, createServer, type TLSSocket } from 'node:tls'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateError, Certificates } from '../../../src/server/tls/certificates.ts'
 import type { TlsCredentials } from '../../../src/tls/material.ts'
-import { CertificateAuthority, DAY_MS } from '../../../src/server/tls/issue.ts'
+import { DAY_MS } from '../../../src/lib/duration.ts'
+import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 
-const authority = new CertificateAuthority('Test')
-const clients = new CertificateAuthority('Clients')
+const authority = await CertificateAuthority.create('Test')
+const clients = await CertificateAuthority.create('Clients')
 const issue = (name: string, dates = {}) => authority.issue({ name, hosts: ['localhost'], ...dates })
 
 function folder() {
@@ -43,7 +44,7 @@ const eventually = <T>(look: () => T) => expect.poll(look, { interval: 5 })
 describe('changed files', () => {
   it('are loaded on request, without waiting for the next poll', async () => {
     const { files, write } = folder()
-    const [first, second] = [issue('first'), issue('second')]
+    const [first, second] = [await issue('first'), await issue('second')]
     write({ ...first, ca: authority.cert })
     const { certificates, used } = await watched(files, DAY_MS)
     write(second)
@@ -53,7 +54,7 @@ describe('changed files', () => {
 
   it('are loaded once they match, in whatever order they are written', async () => {
     const { files, write } = folder()
-    const [first, second, third] = [issue('first'), issue('second'), issue('third')]
+    const [first, second, third] = [await issue('first'), await issue('second'), await issue('third')]
     write({ ...first, ca: authority.cert })
     const { certificates, lines, used } = await watched(files)
     write({ cert: second.cert })
@@ -66,17 +67,17 @@ describe('changed files', () => {
     write({ key: third.key })
     write({ cert: third.cert })
     await eventually(() => used).toEqual([second.cert, third.cert])
-    const ca = new CertificateAuthority('Other').cert
+    const ca = (await CertificateAuthority.create('Other')).cert
     write({ ca })
     await eventually(() => certificates.credentials.ca).toBe(ca)
   })
 
   it('are not loaded while incomplete, and the problem is logged once', async () => {
     const { files, write } = folder()
-    const first = issue('first')
+    const first = await issue('first')
     write({ ...first, ca: authority.cert })
     const { certificates, lines, used } = await watched(files)
-    const { cert, key } = issue('second')
+    const { cert, key } = await issue('second')
     const halves: [Partial<TlsCredentials>, RegExp][] = [
       [{ cert: cert.slice(0, 300) }, /cert\.pem is incomplete/],
       [{ cert: cert + authority.cert.slice(0, 300), key }, /cert\.pem is incomplete/],
@@ -102,7 +103,7 @@ describe('changed files', () => {
   it('are detected behind swapped symbolic links, as in Kubernetes', async () => {
     const { path } = folder()
     for (const name of ['first', 'second']) {
-      const { cert, key } = issue(name)
+      const { cert, key } = await issue(name)
       mkdirSync(join(path, name))
       writeFileSync(join(path, name, 'tls.crt'), cert)
       writeFileSync(join(path, name, 'tls.key'), key)
@@ -120,7 +121,7 @@ const saved = (text: string): string => `\ufeff${text.replaceAll('\n', '\r\n')}`
 
 it('byte-order marks and Windows line endings make no difference', async () => {
   const { files, write } = folder()
-  const { cert, key } = issue('first')
+  const { cert, key } = await issue('first')
   write({ cert: saved(cert), key: saved(key), ca: saved(clients.cert) + saved(authority.cert) })
   const { certificates } = await watched(files)
   const { credentials } = certificates
@@ -128,7 +129,7 @@ it('byte-order marks and Windows line endings make no difference', async () => {
   onTestFinished(() => void server.close())
   await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve))
   for (const signer of [clients, authority]) {
-    const own = signer.issue({ name: 'app' })
+    const own = await signer.issue({ name: 'app' })
     const { port } = server.address() as AddressInfo
     const accepted = once(server, 'secureConnection') as Promise<[TLSSocket]>
     const socket = connect({ port, host: '127.0.0.1', servername: 'localhost', ca: authority.cert, ...own })
@@ -140,11 +141,11 @@ it('byte-order marks and Windows line endings make no difference', async () => {
 
 it.each(['certificate', 'CA'])('a renewal whose %s is not valid yet is loaded once it is', async (early) => {
   const { files, write } = folder()
-  write({ ...issue('first'), ca: authority.cert })
+  write({ ...(await issue('first')), ca: authority.cert })
   const { lines, used } = await watched(files)
   const from = new Date(Date.now() + 3_600_000)
-  const issuing = new CertificateAuthority('Issuing', { parent: authority, ...(early === 'CA' && { from }) })
-  const { cert, key } = issuing.issue({ name: 'second', ...(early === 'certificate' && { from }) })
+  const issuing = await CertificateAuthority.create('Issuing', { parent: authority, ...(early === 'CA' && { from }) })
+  const { cert, key } = await issuing.issue({ name: 'second', ...(early === 'certificate' && { from }) })
   write({ cert: cert + issuing.cert, key })
   await eventually(() => lines.at(-1)).toMatch(/is not valid until .*, and will be loaded then/)
   expect(used).toEqual([])
@@ -159,26 +160,26 @@ describe('an expired certificate', () => {
 
   it('does not replace a valid one', async () => {
     const { files, write } = folder()
-    write({ ...issue('first'), ca: authority.cert })
+    write({ ...(await issue('first')), ca: authority.cert })
     const { lines, used } = await watched(files)
-    write(issue('second', past))
+    write(await issue('second', past))
     await eventually(() => lines.at(-1)).toMatch(/the certificate expired at/)
-    const stale = new CertificateAuthority('Stale', { parent: authority, ...past })
-    const { cert, key } = stale.issue({ name: 'renewed' })
+    const stale = await CertificateAuthority.create('Stale', { parent: authority, ...past })
+    const { cert, key } = await stale.issue({ name: 'renewed' })
     write({ cert: cert + stale.cert, key })
     await eventually(() => lines.at(-1)).toMatch(/the CA .*Stale.* expired at/)
-    write(issue('third', { from: new Date(Date.now() + DAY_MS) }))
+    write(await issue('third', { from: new Date(Date.now() + DAY_MS) }))
     await eventually(() => lines.at(-1)).toMatch(/the certificate is not valid until/)
     expect(used).toEqual([])
   })
 
   it('does not prevent startup and is logged, as is one that expires soon', async () => {
     const { files, write } = folder()
-    write({ ...issue('first', past), ca: authority.cert })
+    write({ ...(await issue('first', past)), ca: authority.cert })
     const { lines, certificates } = await watched(files)
     expect(lines).toEqual([expect.stringMatching(/^error: .*cert\.pem has expired.*\[certificate]$/)])
     expect(certificates.expiries[0].expiresAtMs).toBe(Math.floor(past.to.getTime() / 1_000) * 1_000)
-    write(issue('second', { from: new Date(Date.now() - 20 * DAY_MS), to: new Date(Date.now() + DAY_MS) }))
+    write(await issue('second', { from: new Date(Date.now() - 20 * DAY_MS), to: new Date(Date.now() + DAY_MS) }))
     await eventually(() => lines).toHaveLength(3)
     expect(lines.toSorted()).toMatchObject(
       [/^error/, /^info/, /^warn: .*expires soon.*\[certificate]$/].map(
@@ -191,6 +192,6 @@ describe('an expired certificate', () => {
 it('a node does not start with mismatched files', async () => {
   const { files, write } = folder()
   await expect(watched(files)).rejects.toThrow(CertificateError)
-  write({ cert: issue('first').cert, key: issue('second').key, ca: authority.cert })
+  write({ cert: (await issue('first')).cert, key: (await issue('second')).key, ca: authority.cert })
   await expect(watched(files)).rejects.toThrow('key.pem does not contain the key of the certificate in')
 })

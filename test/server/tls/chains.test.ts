@@ -1,7 +1,8 @@
 // Tests whom a CA file trusts, in a node and in a client, and which expiries a node reports.
 import { expect, it } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
-import { CertificateAuthority, DAY_MS } from '../../../src/server/tls/issue.ts'
+import { DAY_MS } from '../../../src/lib/duration.ts'
+import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { parseMaterial } from '../../../src/tls/material.ts'
 import { run } from '../../cli/data-harness.ts'
 import { openTls } from '../../support/tls-connection.ts'
@@ -9,25 +10,26 @@ import { startTlsNode } from '../../support/tls-node.ts'
 import { listenApp } from '../http/harness.ts'
 
 const inDays = (days) => new Date(1_000 * Math.floor((Date.now() + days * DAY_MS) / 1_000))
-const root = new CertificateAuthority('Root')
-const otherRoot = new CertificateAuthority('Other root')
-const [issuing, sibling] = ['Issuing', 'Sibling'].map((name) => new CertificateAuthority(name, { parent: root }))
-const expired = new CertificateAuthority('Expired', { parent: root, from: inDays(-2), to: inDays(-1) })
+const root = await CertificateAuthority.create('Root')
+const otherRoot = await CertificateAuthority.create('Other root')
+const issuing = await CertificateAuthority.create('Issuing', { parent: root })
+const sibling = await CertificateAuthority.create('Sibling', { parent: root })
+const expired = await CertificateAuthority.create('Expired', { parent: root, from: inDays(-2), to: inDays(-1) })
 
-function withChain(issuer, options = {}) {
-  const { cert, key } = issuer.issue({ name: 'admin', hosts: ['127.0.0.1'], ...options })
+async function withChain(issuer, options = {}) {
+  const { cert, key } = await issuer.issue({ name: 'admin', hosts: ['127.0.0.1'], ...options })
   return { cert: cert + issuer.cert, key }
 }
-const bare = issuing.issue({ name: 'admin', hosts: ['127.0.0.1'] })
-const ofSibling = sibling.issue({ name: 'admin', hosts: ['127.0.0.1'] })
+const bare = await issuing.issue({ name: 'admin', hosts: ['127.0.0.1'] })
+const ofSibling = await sibling.issue({ name: 'admin', hosts: ['127.0.0.1'] })
 
 it.each([
-  ['a root trusts a complete chain', root.cert, withChain(issuing), undefined],
+  ['a root trusts a complete chain', root.cert, await withChain(issuing), undefined],
   ['a root needs the intermediate', root.cert, bare, 'an intermediate certificate is missing'],
-  ['an intermediate trusts its certificates', issuing.cert, withChain(issuing), undefined],
+  ['an intermediate trusts its certificates', issuing.cert, await withChain(issuing), undefined],
   ['an intermediate need not be sent to itself', issuing.cert, bare, undefined],
-  ['an intermediate does not trust a sibling', issuing.cert, withChain(sibling), 'CA'],
-  ['an expired intermediate trusts nobody', expired.cert, withChain(expired), 'has expired'],
+  ['an intermediate does not trust a sibling', issuing.cert, await withChain(sibling), 'CA'],
+  ['an expired intermediate trusts nobody', expired.cert, await withChain(expired), 'has expired'],
   ['beside a root, an intermediate is no anchor', otherRoot.cert + issuing.cert, bare, 'but not the root'],
   ['a certificate that is not a CA is no anchor', bare.cert, bare, 'CA'],
   ['nor is it beside an intermediate', issuing.cert + ofSibling.cert, ofSibling, 'CA'],
@@ -46,18 +48,18 @@ it.each([
   }
   const expected = message && expect.stringContaining(message)
   await expect.poll(() => failureOf(identity, { ca }, false)).toEqual(expected)
-  expect(await failureOf({ ...withChain(issuing), ca }, { ca: root.cert, ...identity }, true)).toEqual(expected)
+  expect(await failureOf({ ...(await withChain(issuing)), ca }, { ca: root.cert, ...identity }, true)).toEqual(expected)
 })
 
 it('the metrics, the log and doctor cover the chain and the client CAs in use, but not a superseded CA', async () => {
   const closeToExpiry = (name, days, parent?) =>
-    new CertificateAuthority(name, { parent, from: inDays(-300), to: inDays(days) })
+    CertificateAuthority.create(name, { parent, from: inDays(-300), to: inDays(days) })
   const [serverCa, oldRoot, sentByClient] = [
-    closeToExpiry('Servers', 9.5, root),
-    closeToExpiry('Old', 3.5),
-    closeToExpiry('Sent', 5.5, root),
+    await closeToExpiry('Servers', 9.5, root),
+    await closeToExpiry('Old', 3.5),
+    await closeToExpiry('Sent', 5.5, root),
   ]
-  const own = withChain(serverCa, { from: inDays(-0.01), to: inDays(6) })
+  const own = await withChain(serverCa, { from: inDays(-0.01), to: inDays(6) })
   const { port, url, file, logged, asAdmin } = await startTlsNode(own, oldRoot.cert + root.cert)
   const daysLeft = async () =>
     [
@@ -72,13 +74,13 @@ it('the metrics, the log and doctor cover the chain and the client CAs in use, b
     [oldRoot, 3],
     [sentByClient, 5],
   ] as const) {
-    const { connection } = await openTls(port, { ca: root.cert, ...withChain(issuer) })
+    const { connection } = await openTls(port, { ca: root.cert, ...(await withChain(issuer)) })
     await expect.poll(daysLeft).toContain(`client-ca ${days}`)
     connection.close()
     await expect.poll(daysLeft).toContain('client-ca 364')
   }
 
-  const { cert, key } = withChain(sentByClient)
+  const { cert, key } = await withChain(sentByClient)
   const files = [
     '--ca',
     file('trusted', oldRoot.cert + root.cert),

@@ -7,16 +7,16 @@ import { openTls } from '../../support/tls-connection.ts'
 import { startTlsNode, TOKEN } from '../../support/tls-node.ts'
 import { bytes, Client as EtcdClient } from '../etcd/harness.ts'
 
-const authority = new CertificateAuthority('Test')
+const authority = await CertificateAuthority.create('Test')
 const BEARER = `Authorization: Bearer ${TOKEN}\r\n`
 /** The fast path, and Node's server. */
 const PATHS = ['/v1/kv/a', '/v1/leases']
 
 async function start() {
-  const node = await startTlsNode(authority.issue({ name: 'n1', hosts: ['127.0.0.1'] }), authority.cert)
+  const node = await startTlsNode(await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] }), authority.cert)
   await node.asAdmin('/v1/kv/a', { method: 'PUT', body: 'x' })
   const expiresAtMs = 1_000 * Math.floor(Date.now() / 1_000) + 600_000
-  const tls = { ca: authority.cert, ...authority.issue({ name: 'admin', to: new Date(expiresAtMs) }) }
+  const tls = { ca: authority.cert, ...(await authority.issue({ name: 'admin', to: new Date(expiresAtMs) })) }
   vi.useFakeTimers({ now: expiresAtMs - 400, toFake: ['Date'] })
   onTestFinished(() => void vi.useRealTimers())
   const http = async () => {
@@ -72,8 +72,8 @@ it('HTTP/1.1 connections close shortly before the expiry, or with a retryable er
 
 it('a connection does not outlive the CA of its certificate', async () => {
   const { port, tls, expiresAtMs, expire } = await start()
-  const issuing = new CertificateAuthority('Issuing', { parent: authority, to: new Date(expiresAtMs) })
-  const { cert, key } = issuing.issue({ name: 'admin' })
+  const issuing = await CertificateAuthority.create('Issuing', { parent: authority, to: new Date(expiresAtMs) })
+  const { cert, key } = await issuing.issue({ name: 'admin' })
   const { connection } = await openTls(port, { ...tls, cert: cert + issuing.cert, key })
   connection.send('GET /v1/kv/a HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n')
   expect((await connection.answer()).status).toBe(200)

@@ -18,9 +18,9 @@ const [LIFETIME_MS, RENEWAL_MS] = [12_000, 2_000]
 const TOKEN = 'a1'.repeat(32)
 const TTL_MS = 15_000
 
-function newHierarchy(name) {
-  const root = new CertificateAuthority(`${name} root`)
-  return { root, issuing: new CertificateAuthority(`${name} issuing`, { parent: root }) }
+async function newHierarchy(name) {
+  const root = await CertificateAuthority.create(`${name} root`)
+  return { root, issuing: await CertificateAuthority.create(`${name} issuing`, { parent: root }) }
 }
 
 /** Writes the certificate files, as an agent of Vault or cert-manager does. */
@@ -35,16 +35,19 @@ class Issuer {
     renameSync(this.path('next'), this.path(name))
   }
 
-  renew(lifetimeMs) {
+  async renew(lifetimeMs) {
+    const { authority } = this
     const [from, to] = [new Date(Date.now() - 1_000), new Date(Date.now() + lifetimeMs)]
+    this.expiresAtMs = to.getTime()
+    this.isRenewing = true
     for (const name of ['node', 'admin']) {
-      const { cert, key } = this.authority.issue({ name, hosts: ['127.0.0.1'], from, to })
-      this.write(`${name}.pem`, cert + this.authority.cert)
+      const { cert, key } = await authority.issue({ name, hosts: ['127.0.0.1'], from, to })
+      this.write(`${name}.pem`, cert + authority.cert)
       this.write(`${name}.key`, key)
       // Go reads the files for each handshake, and fails if it finds them mismatched.
-      if (name === 'admin') this.write('admin.both', cert + this.authority.cert + key)
+      if (name === 'admin') this.write('admin.both', cert + authority.cert + key)
     }
-    this.expiresAtMs = to.getTime()
+    this.isRenewing = false
   }
 }
 
@@ -97,14 +100,14 @@ it('no call, lock, registration or watch event is lost', async (context) => {
   const released = await import(pathToFileURL(join(folder, 'package/dist/bundle/client.js')).href)
 
   // The nodes trust only the issuing CA, and the applications trust the root.
-  const [first, second] = [newHierarchy('First'), newHierarchy('Second')]
+  const [first, second] = [await newHierarchy('First'), await newHierarchy('Second')]
   const issuer = new Issuer(folder, first.issuing)
   const trust = (...hierarchies) => {
     issuer.write('roots.pem', hierarchies.map(({ root }) => root.cert).join(''))
     issuer.write('issuers.pem', hierarchies.map(({ issuing }) => issuing.cert).join(''))
   }
   trust(first)
-  issuer.renew(3_600_000)
+  await issuer.renew(3_600_000)
   issuer.write('token', TOKEN)
   // etcdctl reads its CAs only once.
   issuer.write('all-roots.pem', first.root.cert + second.root.cert)
@@ -133,13 +136,13 @@ it('no call, lock, registration or watch event is lost', async (context) => {
   /** Resolves when the nodes have loaded a certificate that was issued after this call, and so the other files too. */
   const reloaded = (before = issuer.expiresAtMs) => until('the nodes reload their files', () => loadedUntilMs > before)
   const expired = (atMs = issuer.expiresAtMs) => until('the certificates expire', () => Date.now() > atMs, 100)
-  issuer.renew(LIFETIME_MS)
+  await issuer.renew(LIFETIME_MS)
   let loadedUntilMs = 0
   // A node loads files only once they have stopped changing, so each renewal waits for the previous one.
   const renewing = setInterval(() => {
-    if (!loadedAll()) return
+    if (issuer.isRenewing || !loadedAll()) return
     loadedUntilMs = issuer.expiresAtMs
-    if (Date.now() >= loadedUntilMs - LIFETIME_MS + RENEWAL_MS) issuer.renew(LIFETIME_MS)
+    if (Date.now() >= loadedUntilMs - LIFETIME_MS + RENEWAL_MS) void issuer.renew(LIFETIME_MS)
   }, 100)
   onTestFinished(() => clearInterval(renewing))
   for (const node of cluster.nodes) node.signal('SIGHUP')

@@ -96,8 +96,8 @@ async function secretFile(name: string, text: string): Promise<string> {
 }
 
 test('the service works over HTTPS, with only the grants in its README', async () => {
-  const authority = new CertificateAuthority('Quorate test')
-  const { cert, key } = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const authority = await CertificateAuthority.create('Quorate test')
+  const { cert, key } = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
   const { port } = await openNode({
     'tls-cert': await secretFile('cert', cert),
     'tls-key': await secretFile('key', key),

@@ -9,7 +9,7 @@ import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { LOCAL, RealCluster, until } from '../../support/real-cluster.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
-const authority = new CertificateAuthority('Quorate test')
+const authority = await CertificateAuthority.create('Quorate test')
 const issue = (name) => authority.issue({ name, hosts: ['127.0.0.1'] })
 
 let folder
@@ -46,7 +46,7 @@ const logged = (text) =>
 
 it('http, then both, then https only: no write is lost, rejected or applied twice', async () => {
   const [certFile, keyFile] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
-  const first = issue('first')
+  const first = await issue('first')
   await writeFile(certFile, first.cert)
   await writeFile(keyFile, first.key)
   const files = ['--tls-cert', certFile, '--tls-key', keyFile]
@@ -59,7 +59,7 @@ it('http, then both, then https only: no write is lost, rejected or applied twic
   await until('writes over https succeed', () => overHttps.acknowledgedCount > 50)
   await overHttp.stop()
 
-  const second = issue('second')
+  const second = await issue('second')
   await writeFile(certFile, second.cert.slice(0, 200))
   await logged('cert.pem is incomplete')
   await writeFile(certFile, second.cert)

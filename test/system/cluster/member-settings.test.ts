@@ -9,8 +9,8 @@ import { RealCluster } from '../../support/real-cluster.ts'
 import { unpackRelease } from '../../support/releases.ts'
 
 async function prepare(options) {
-  const authority = new CertificateAuthority('Test')
-  const pair = authority.issue({ name: 'node', hosts: ['127.0.0.1'] })
+  const authority = await CertificateAuthority.create('Test')
+  const pair = await authority.issue({ name: 'node', hosts: ['127.0.0.1'] })
   const directory = directoryWith({ ca: authority.cert, ...pair, a: randomBytes(32), b: randomBytes(32) })
   const at = (name) => join(directory, name)
   const cluster = await RealCluster.create(options)

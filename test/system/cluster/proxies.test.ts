@@ -190,8 +190,8 @@ it("nginx's default Host header is rejected with the directive to set", async (c
 
 it('nodes that require HTTPS and have full disks pass their probes, and serve through HAProxy', async (context) => {
   programFor(context, 'haproxy')
-  const authority = new CertificateAuthority('Quorate test')
-  const { cert, key } = authority.issue({ name: 'all machines', hosts: ['127.0.0.1'] })
+  const authority = await CertificateAuthority.create('Quorate test')
+  const { cert, key } = await authority.issue({ name: 'all machines', hosts: ['127.0.0.1'] })
   const files = { 'ca.pem': authority.cert, 'cert.pem': cert, 'key.pem': key, 'proxy.pem': `${cert}\n${key}` }
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text)
   const full = await StoreCluster.start()

@@ -23,9 +23,9 @@ function fileWith(content) {
 const PROTECTIONS = {
   nothing: () => ({ flags: [], options: {} }),
   tokens: (name) => ({ flags: ['--admin-token-file', fileWith(name.repeat(8))], options: { token: name.repeat(8) } }),
-  CAs: (name) => {
-    const authority = new CertificateAuthority(name)
-    const { cert, key } = authority.issue({ name, hosts: ['127.0.0.1'] })
+  CAs: async (name) => {
+    const authority = await CertificateAuthority.create(name)
+    const { cert, key } = await authority.issue({ name, hosts: ['127.0.0.1'] })
     const flags = ['--tls', 'accept', '--tls-cert', fileWith(cert), '--tls-key', fileWith(key)]
     return { flags, options: { tls: { ca: authority.cert } } }
   },
@@ -37,7 +37,7 @@ function connect(options) {
 }
 
 async function startCluster(name, protection) {
-  const { flags, options } = PROTECTIONS[protection](name)
+  const { flags, options } = await PROTECTIONS[protection](name)
   opened.push(await RealCluster.create({ nodes: 1, flags }))
   const [node] = opened.at(-1).nodes
   await node.start().ready()

@@ -28,8 +28,8 @@ it('the client survives a failover over TLS in Bun and Deno', async (context) =>
   const directory = mkdtempSync(join(tmpdir(), 'quorate-runtimes-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const file = (name, text) => (writeFileSync(join(directory, name), text, { mode: 0o600 }), join(directory, name))
-  const authority = new CertificateAuthority('Servers')
-  const { cert, key } = authority.issue({ name: 'node', hosts: ['127.0.0.1'] })
+  const authority = await CertificateAuthority.create('Servers')
+  const { cert, key } = await authority.issue({ name: 'node', hosts: ['127.0.0.1'] })
   const cluster = await RealCluster.start({ flags: ['--tls-cert', file('cert', cert), '--tls-key', file('key', key)] })
   onTestFinished(() => cluster.close())
 

@@ -11,7 +11,7 @@ import { pauseFor } from '../../support/scale.ts'
 import { call, callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
 
 const PEER_SECRET = 'a-secret-that-the-nodes-share-0123456789'
-const authority = new CertificateAuthority('Quorate test')
+const authority = await CertificateAuthority.create('Quorate test')
 
 let folder: string
 let cluster: StoreCluster
@@ -19,7 +19,7 @@ let cluster: StoreCluster
 let early, guarded
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'quorate-store-security-'))
-  const { cert, key } = authority.issue({ name: 'all machines', hosts: ['127.0.0.1'] })
+  const { cert, key } = await authority.issue({ name: 'all machines', hosts: ['127.0.0.1'] })
   const files = { 'tls-cert': cert, 'tls-key': key, 'peer-secret-file': PEER_SECRET }
   for (const [flag, content] of Object.entries(files)) await writeFile(join(folder, flag), content)
   const flags = Object.keys(files).flatMap((flag) => [`--${flag}`, join(folder, flag)])

@@ -22,8 +22,9 @@ const digest = (label: string, encoding: 'hex' | 'base64'): string =>
   createHash('sha256').update(label).digest(encoding)
 const whole = (form: string, value: string): Sample => ({ form, value, secret: value })
 
-const authority = new CertificateAuthority('Secrets')
-const issued = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+const authority = await CertificateAuthority.create('Secrets')
+const issued = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+const valid = await authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
 const keyBody = issued.key.split('\n').slice(1, -2).join('')
 
 export const PRIVATE_KEY: Sample = { form: 'a private key', value: issued.key, secret: keyBody }
@@ -96,7 +97,7 @@ export function validFiles() {
     writeFileSync(join(directory, name), text)
     return join(directory, name)
   }
-  const { cert, key } = authority.issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const { cert, key } = valid
   const token = digest('valid', 'hex')
   return {
     directory,

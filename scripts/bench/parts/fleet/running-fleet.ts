@@ -68,7 +68,7 @@ export class RunningFleet {
   /** Starts the nodes and the hosts, but no clients. */
   static async start({ store, dialect, module, hasTls }: FleetSetup, clients: number): Promise<RunningFleet> {
     const folder = temporaryFolder('fleet')
-    const certificates = hasTls ? prepareCertificates(folder) : undefined
+    const certificates = hasTls ? await prepareCertificates(folder) : undefined
     // A port that the kernel has chosen could go to a client's connection while its node restarts.
     const system = await store.start(folder, { nodes: 3, certificates, ports: await freePortBlock(9, [0]) })
     // A real fleet is not configured with the leader first.
