@@ -2,6 +2,7 @@
 import { Readable } from 'node:stream'
 import { Command, CommanderError } from 'commander'
 import { registerBackupCommands } from '../../src/cli/backup/backup-commands.ts'
+import { registerInit } from '../../src/cli/init/init-command.ts'
 import { registerDataCommands } from '../../src/cli/data-commands.ts'
 import { registerMapReduce } from '../../src/cli/mapreduce/mapreduce-commands.ts'
 import type { DataIo, OutputStream } from '../../src/cli/shared/data-io.ts'
@@ -38,6 +39,7 @@ export interface RunOptions {
 function programFor(io: DataIo, onText: (text: string) => void): Command {
   const program = new Command('quorate').exitOverride().configureOutput({ writeOut: onText, writeErr: onText })
   registerDataCommands(program, io)
+  registerInit(program, io)
   registerBackupCommands(program, io)
   registerMapReduce(program, io)
   withPathParsers(program)

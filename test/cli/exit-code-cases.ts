@@ -75,6 +75,8 @@ export const callsWith = (file) => [
   [['backup', 'verify', file('backup')], 0],
   [['backup', 'verify', file('text')], 1],
   [['restore', file('text'), '--data-dir', file('restored'), '--name', 'n1', '--copy'], 1],
+  [['init', file('cluster'), 'n1=10.0.0.1'], 0],
+  [['init', file('none')], 2],
   [['recover', file('none')], 1],
   [['mapreduce', file('none.mjs'), file('text'), '--output', file('result')], 2],
 ]

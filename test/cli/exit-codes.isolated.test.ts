@@ -39,7 +39,7 @@ afterAll(async () => {
 })
 
 const CALLS = callsWith(file)
-const LOCAL = /^(?:backup (?:list|verify)|restore|recover) /
+const LOCAL = /^(?:backup (?:list|verify)|restore|recover|init) /
 
 /** Flags go before `--`, because later arguments belong to another program. */
 async function codesOf(words, flags) {

@@ -1,16 +1,21 @@
 // Tests the output and exit codes of `quorate member` against a node with scripted membership.
+import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { directoryWith } from '../mapreduce/temp-directory.ts'
 import { json, problem, reset, ScriptedCluster, type Step } from '../support/scripted-node.ts'
 import { inZones } from '../support/zones.ts'
 import { run, type Run, type RunOptions } from './data-harness.ts'
 
 let cluster: ScriptedCluster
+let self: Step
 
 beforeAll(async () => {
   cluster = await ScriptedCluster.start(['n1'])
-  // Like an older release, the node has no diagnostics. Requests for them do not advance the script.
-  cluster.nodes[0]!.step = (request, ...rest) =>
-    (request.url === '/v1/diagnostics' ? problem('NOT_FOUND') : cluster.next())(request, ...rest)
+  // Like an older release, the node has no diagnostics. Requests for settings do not advance the script.
+  cluster.nodes[0]!.step = (request, ...rest) => {
+    if (request.url.startsWith('/v1/auth/self')) return self(request, ...rest)
+    return (request.url === '/v1/diagnostics' ? problem('NOT_FOUND') : cluster.next())(request, ...rest)
+  }
 })
 afterAll(() => cluster[Symbol.asyncDispose]())
 
@@ -37,10 +42,15 @@ const quorate = (args: readonly string[], options?: RunOptions): Promise<Run> =>
 /** All requests except those for the cluster status. */
 const orders = (): readonly string[] =>
   cluster.requests
-    .filter(({ url }) => url !== '/v1/cluster' && url !== '/v1/diagnostics')
+    .filter(({ url }) => url !== '/v1/cluster' && url !== '/v1/diagnostics' && !url.startsWith('/v1/auth/self'))
     .map(({ method, url, body }) => `${method} ${url.replace(/[?&]timeout=\d+ms/, '')} ${body.toString()}`)
 
-beforeEach(() => cluster.script(viewOf(three)))
+const inMode = (mode: string): Step => json(200, { mode, account: '', tokenId: null, roles: [] })
+
+beforeEach(() => {
+  self = inMode('enforce')
+  cluster.script(viewOf(three))
+})
 
 describe('member list', () => {
   test('shows voters, non-voters with the reason, and the remedy for a lost voter', async () => {
@@ -168,6 +178,45 @@ describe('member add', () => {
     )
     const { command } = JSON.parse((await quorate(['add', 'n4', '--host', 'fd00::4', '--json'])).stdout.toString())
     expect(command.slice(6, 10)).toEqual(['--listen', '[fd00::4]:8020', '--peer-listen', '[fd00::4]:8021'])
+  })
+
+  const REMOTE = [1, 2, 3].map((at) => member(`n${at}`, { url: `http://10.0.0.${at}:7700`, peer: `10.0.0.${at}:7701` }))
+
+  test.each(['off', 'permissive'])('opens a member on the network if the auth mode is %s', async (mode) => {
+    self = inMode(mode)
+    expect(String((await quorate(['add', 'n4'])).stdout)).toMatch(/^quorate serve /)
+    cluster.script(viewOf(REMOTE))
+    const { stdout, stderr } = await quorate(['add', 'n4'])
+    expect(String(stdout)).toMatch(/^QUORATE_OPEN_ACCESS=yes quorate serve /)
+    expect(stderr).toMatch(/anyone who can reach it .* quorate auth mode enforce/)
+    const { environment } = JSON.parse(String((await quorate(['add', 'n4', '--json'])).stdout))
+    expect(environment).toEqual({ QUORATE_OPEN_ACCESS: 'yes' })
+  })
+
+  test('does not open a member if the auth mode is unknown', async () => {
+    self = problem('NOT_FOUND')
+    cluster.script(viewOf(REMOTE))
+    const { stdout, stderr } = await quorate(['add', 'n4'])
+    expect(String(stdout)).toMatch(/^quorate serve /)
+    expect(stderr).toContain('unless the cluster enforces accounts')
+  })
+
+  test('prints the steps for the files of quorate init, also for a replacement', async () => {
+    const directory = directoryWith()
+    await run(['init', directory, 'n1=10.0.0.1', 'n2=10.0.0.2', 'n3=10.0.0.3'])
+    const ca = ['--ca', join(directory, 'ca.pem')]
+    const view = viewOf(REMOTE)
+    cluster.script(view)
+    expect(String((await quorate(['add', 'n4', '--host', '10.0.0.4', ...ca])).stdout)).toMatch(
+      /^quorate init .* --join n4=10.0.0.4\nscp -r .* root@10.0.0.4:\nssh root@10.0.0.4 sh n4\/install.sh quorate-.*tgz\n$/,
+    )
+    cluster.script(view, done(3, 0), view)
+    const { stdout } = await quorate(['replace', 'n3', '--by', 'n6', '--host', 'fd00::6', '--json', ...ca])
+    const [init, scp, ssh] = JSON.parse(String(stdout)).steps
+    expect([scp.at(-1), ssh[1]]).toEqual(['root@[fd00::6]:', 'root@fd00::6'])
+    expect(String((await run(init.slice(1))).stdout).match(/https:\S+/g)).toEqual(
+      ['10.0.0.1', '10.0.0.2', '[fd00::6]'].map((host) => `https://${host}:7700`),
+    )
   })
 
   test('adds certificate flags if the other members serve HTTPS', async () => {

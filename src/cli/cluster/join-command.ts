@@ -24,6 +24,10 @@ export interface JoinCommand {
   readonly words: readonly string[]
   /** True if all members use loopback addresses. */
   readonly isLocal: boolean
+  /** The client address of the new member if it has its own machine, as host:port. */
+  readonly address: string
+  /** Whether the new member needs `--open-access` to become ready. Undefined if that is unknown. */
+  readonly isOpen: boolean | undefined
   /** True if the TLS flags could not be taken from the members. */
   readonly assumesTls: boolean
   /** The value of `--zone`. Undefined if the members have no zones. */
@@ -43,7 +47,9 @@ export function joinCommand(
     throw usageError(
       `${host} cannot reach the members, because they use loopback addresses; omit --host to add a member on this machine`,
     )
-  const listen = isLocal ? localAddresses(others, lost) : addressesOn(host ?? UNKNOWN_HOST, others)
+  const remote = addressesOn(host ?? UNKNOWN_HOST, others)
+  const listen = isLocal ? localAddresses(others, lost) : remote
+  const isClosed = isLocal || (security.isRequired && security.hasClientCa) || security.enforcesAccounts
   const zone = hasZones(cluster.members) ? (lost?.zone ?? UNKNOWN_ZONE) : undefined
   const words = [
     'quorate',
@@ -66,6 +72,8 @@ export function joinCommand(
   ]
   return {
     isLocal,
+    address: remote.http,
+    isOpen: isClosed === undefined ? undefined : !isClosed,
     zone,
     assumesTls: security.hasCertificate && security.isAssumed,
     words: isLocal ? words : [...words, '--peer-secret-file', '/etc/quorate/peer-secret'],

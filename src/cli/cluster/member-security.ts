@@ -11,6 +11,8 @@ export interface MemberSecurity {
   readonly hasClientCa: boolean
   readonly logsInByCertificate: boolean
   readonly acceptsJwts: boolean
+  /** Undefined if the cluster did not report its auth mode. */
+  readonly enforcesAccounts: boolean | undefined
   /** The `--leader-zones` of a member that has any. */
   readonly leaderZones: string | undefined
   /** A running member did not report its settings, so it counts as requiring what this command's connection has. */
@@ -24,11 +26,10 @@ export async function memberSecurity(
   options: CommonOptions,
   cluster: ClusterStatus,
 ): Promise<MemberSecurity> {
-  const diagnostics = await readDiagnostics(context, options).catch((error: unknown) => {
-    // The node may run an older release, and the command itself does not need the `status` permission.
-    if (!(error instanceof ClientError) || error.code === 'ABORTED') throw error
-    return undefined
-  })
+  const [diagnostics, self] = await Promise.all([
+    readDiagnostics(context, options).catch(unreported),
+    context.client.auth.self({ signal: context.signal }).catch(unreported),
+  ])
   const members = diagnostics?.members ?? []
   const isAssumed = members.length < cluster.members.filter(({ reachable }) => reachable !== false).length
   const isSet = (flag: string): boolean => members.some(({ settings }) => (settings[flag] ?? 'none') !== 'none')
@@ -39,7 +40,14 @@ export async function memberSecurity(
     hasClientCa: isSet('tls-client-ca') || (isAssumed && options.cert !== undefined),
     logsInByCertificate: isSet('tls-client-account'),
     acceptsJwts: isSet('jwt-issuers-file'),
+    enforcesAccounts: self && self.mode === 'enforce',
     leaderZones: members.map(({ settings }) => settings['leader-zones'] ?? 'none').find((list) => list !== 'none'),
     isAssumed,
   }
+}
+
+/** The node may run an older release or lack a majority, and the command does not need the `status` permission. */
+function unreported(error: unknown): undefined {
+  if (!(error instanceof ClientError) || error.code === 'ABORTED') throw error
+  return undefined
 }
