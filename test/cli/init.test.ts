@@ -195,6 +195,11 @@ describe('a later run', () => {
     await expectRejected(THREE, name)
   })
 
+  it('names a damaged key of a machine', async () => {
+    writeFileSync(at('n2/node.key'), 'damaged')
+    await expectRejected([], 'node.key cannot be certified')
+  })
+
   it('rejects the certificate of another CA', async () => {
     writeFileSync(at('ca.pem'), (await CertificateAuthority.create('Quorate CA')).cert)
     await expectRejected([], 'do not match')

@@ -154,7 +154,12 @@ async function filesOf(
       throw usageError(`a machine cannot be named ${name}, like a file of the cluster`)
     // With the same key, a renewal changes a single file, so an interruption cannot leave a mismatched pair.
     const own = join(directory, name)
-    const { cert, key } = await authority.issue({ name, hosts: [host], key: readIfPresent(join(own, 'node.key')) })
+    const keyFile = join(own, 'node.key')
+    const { cert, key } = await authority
+      .issue({ name, hosts: [host], key: readIfPresent(keyFile) })
+      .catch((error: unknown) => {
+        throw usageError(`${keyFile} cannot be certified (${messageOf(error)}); delete it to get a new key`)
+      })
     add(own, { ...secrets, 'node.key': key, 'node.pem': cert, ...machineFiles(plan, machine) })
   }
   return files
