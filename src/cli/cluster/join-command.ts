@@ -70,13 +70,16 @@ export function joinCommand(
     ...(security.acceptsJwts ? ['--jwt-issuers-file', `${isLocal ? '.' : '/etc/quorate'}/jwt-issuers.json`] : []),
     ...(others.some(({ url }) => isHttps(url)) ? ['--advertise', `https://${listen.http}`] : []),
   ]
+  // The local paths are those of `quorate dev`.
+  if (!isLocal || security.hasPeerSecret)
+    words.push('--peer-secret-file', isLocal ? './data/secret/peer-secret' : '/etc/quorate/peer-secret')
   return {
     isLocal,
     address: remote.http,
     isOpen: isClosed === undefined ? undefined : !isClosed,
     zone,
     assumesTls: security.hasCertificate && security.isAssumed,
-    words: isLocal ? words : [...words, '--peer-secret-file', '/etc/quorate/peer-secret'],
+    words,
   }
 }
 

@@ -11,6 +11,7 @@ export interface MemberSecurity {
   readonly hasClientCa: boolean
   readonly logsInByCertificate: boolean
   readonly acceptsJwts: boolean
+  readonly hasPeerSecret: boolean
   /** Undefined if the cluster did not report its auth mode. */
   readonly enforcesAccounts: boolean | undefined
   /** The `--leader-zones` of a member that has any. */
@@ -40,6 +41,7 @@ export async function memberSecurity(
     hasClientCa: isSet('tls-client-ca') || (isAssumed && options.cert !== undefined),
     logsInByCertificate: isSet('tls-client-account'),
     acceptsJwts: isSet('jwt-issuers-file'),
+    hasPeerSecret: isSet('peer-secret-file'),
     enforcesAccounts: self && self.mode === 'enforce',
     leaderZones: members.map(({ settings }) => settings['leader-zones'] ?? 'none').find((list) => list !== 'none'),
     isAssumed,

@@ -60,7 +60,7 @@ test('opens no port, and carries large values, slow streams and cancellations', 
 })
 
 test('can require TLS on its port, which its own clients do not use', async () => {
-  const { cert, key } = new CertificateAuthority('Servers').issue({ name: 'n1', hosts: ['127.0.0.1'] })
+  const { cert, key } = await (await CertificateAuthority.create('Servers')).issue({ name: 'n1', hosts: ['127.0.0.1'] })
   const file = join(folder, 'required.pem')
   await writeFile(file, cert + key)
   const settings = { listen: '127.0.0.1:0', 'tls-cert': file, 'tls-key': file, tls: 'require' }
