@@ -2,9 +2,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
-import { connect } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { pipeline } from 'node:stream'
 import { Agent, request } from 'undici'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
@@ -95,6 +96,33 @@ function clientsOf({ url, grpcUrl }) {
   return { client, grpc }
 }
 
+const FATAL_KEY = 'breaks-the-connection'
+
+/** Stands in for the cluster. A node that is sent FATAL_KEY breaks the connection, and those in `dead` accept none. */
+async function failingNodes(dead = []) {
+  const nodes = { fatalRequests: 0, node: (name) => ({ url: urls[name] }) }
+  const urls = {}
+  for (const { name, url } of cluster.nodes) {
+    const port = nextPort++
+    urls[name] = `http://127.0.0.1:${port}`
+    if (dead.includes(name)) continue
+    const server = createServer((socket) => {
+      const upstream = connect(Number(new URL(url).port), '127.0.0.1')
+      socket.on('data', (chunk) => {
+        if (chunk.includes(FATAL_KEY)) {
+          nodes.fatalRequests++
+          socket.destroy()
+        } else upstream.write(chunk)
+      })
+      socket.on('close', () => upstream.destroy())
+      pipeline(upstream, socket, () => socket.destroy())
+    })
+    await once(server.listen(port, '127.0.0.1'), 'listening')
+    onTestFinished(() => void server.close())
+  }
+  return nodes
+}
+
 describe.each(Object.keys(PROXIES))('through %s', (name) => {
   it('large values, unusual keys, waits and gRPC streams work', async (context) => {
     const proxy = await startProxy(context, name)
@@ -112,6 +140,28 @@ describe.each(Object.keys(PROXIES))('through %s', (name) => {
     await grpc.call('KV/Put', { key: bytes(name), value: bytes('arrived') })
     expect(await (await waiting).text()).toBe('arrived')
     expect(String((await watch.next()).events[0].kv.value)).toBe('arrived')
+  })
+
+  it.for(['PUT', 'DELETE', 'POST', 'gRPC'])(
+    'a %s that a node has received is not sent again',
+    async (method, context) => {
+      const nodes = await failingNodes()
+      const proxy = await startProxy(context, name, undefined, nodes)
+      if (method === 'gRPC')
+        await expect(clientsOf(proxy).grpc.call('KV/Put', { key: bytes(FATAL_KEY) })).rejects.toThrow()
+      else expect((await fetch(`${proxy.url}/v1/kv/${FATAL_KEY}`, { method })).status).toBe(502)
+      expect(nodes.fatalRequests).toBe(1)
+    },
+  )
+
+  it('a write passes dead nodes with its key and body intact', async (context) => {
+    const proxy = await startProxy(context, name, undefined, await failingNodes(['n1', 'n2']))
+    const { client, grpc } = clientsOf(proxy)
+    const body = 'x'.repeat(500_000)
+    const response = await fetch(`${proxy.url}/v1/kv/dead//${name}%2F%3F?timeout=60s`, { method: 'PUT', body })
+    expect(response.status).toBe(201)
+    expect((await client.get(`dead//${name}/?`)).text()).toBe(body)
+    await grpc.call('KV/Put', { key: bytes(`dead/${name}`) })
   })
 
   it('no request fails during a rolling restart, and watches and locks continue', async (context) => {
@@ -178,6 +228,13 @@ describe.each(Object.keys(PROXIES))('through %s', (name) => {
     const trail = () => files.map((file) => readFileSync(join(directory, file), 'utf8')).join('')
     await expect.poll(trail).toContain(`"address":"${localAddress}"`)
   })
+})
+
+it('nginx tries every node for a read, and then gives up', async (context) => {
+  const nodes = await failingNodes()
+  const { url } = await startProxy(context, 'nginx', undefined, nodes)
+  expect((await fetch(`${url}/v1/kv/${FATAL_KEY}`)).status).toBe(502)
+  expect(nodes.fatalRequests).toBe(3)
 })
 
 it("nginx's default Host header is rejected with the directive to set", async (context) => {
