@@ -1,5 +1,5 @@
 // The page of the error codes, from the tables of the server and the client.
-import { ERRORS } from '../../src/api/errors.ts'
+import { ERRORS, statusOf, type ErrorCode } from '../../src/api/errors.ts'
 import { REJECTIONS } from '../../src/api/rejections.ts'
 import { blocks, code, groupBy, prose, table, undocumented } from './markdown.ts'
 import type { TypeReader } from './type-reader.ts'
@@ -7,9 +7,9 @@ import type { TypeReader } from './type-reader.ts'
 const yesOrNo = (value: boolean): string => (value ? 'yes' : 'no')
 
 export function errorsPage(reader: TypeReader): string {
-  const ofServer = Object.entries(ERRORS).map(([name, { status, title, isRetryable, outcome }]) => [
+  const ofServer = Object.entries(ERRORS).map(([name, { title, isRetryable, outcome }]) => [
     code(name),
-    String(status),
+    String(statusOf(name as ErrorCode, outcome)),
     title,
     yesOrNo(isRetryable),
     code(outcome),

@@ -5,6 +5,7 @@
 export type Outcome = 'not-applied' | 'unknown'
 
 interface ErrorRow {
+  /** Use `statusOf` for the status of a response, which also depends on its outcome. */
   readonly status: number
   /** The outcome of a failed write. For reads it is always `not-applied`. */
   readonly outcome: Outcome
@@ -77,6 +78,15 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS
 
+/** Many HTTP libraries retry any request after these statuses, even a POST. */
+export const invitesRetry = (status: number): boolean => status === 429 || status === 503
+
+/** Returns the HTTP status of an error. It invites no retry if the write may have been applied. */
+export function statusOf(code: ErrorCode, outcome: Outcome): number {
+  const { status } = ERRORS[code]
+  return outcome === 'unknown' && invitesRetry(status) ? 504 : status
+}
+
 export interface ErrorOptions {
   /** Overrides the table. For example, `SHUTTING_DOWN` is `unknown` for a write that was already proposed. */
   readonly outcome?: Outcome
@@ -98,8 +108,8 @@ export class QuorateError extends Error {
     super(message, options.cause === undefined ? undefined : { cause: options.cause })
     const row: ErrorRow = ERRORS[code]
     this.code = code
-    this.status = row.status
     this.outcome = options.outcome ?? row.outcome
+    this.status = statusOf(code, this.outcome)
     this.isRetryable = row.isRetryable
     this.details = options.details ?? {}
   }

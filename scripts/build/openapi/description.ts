@@ -1,5 +1,5 @@
 // Generates the OpenAPI 3.1 description from the endpoints, the JSON schemas and the error table.
-import { ERRORS } from '../../../src/api/errors.ts'
+import { ERRORS, invitesRetry } from '../../../src/api/errors.ts'
 import * as schemas from '../../../src/api/json/schemas.ts'
 import { WIRE_LIMITS } from '../../../src/api/limits.ts'
 import { assert } from '../../../src/lib/assert.ts'
@@ -39,7 +39,7 @@ function headersOf({ parameters = {}, responseHeaders }: HttpEndpoint, status: n
     ...('Idempotency-Key' in parameters && { 'Quorate-Replayed': 'The response to an earlier attempt' }),
     ...('consistency' in parameters && { 'Quorate-Staleness-Ms': 'How old the state of a stale read may be' }),
     ...(status === 401 && { 'WWW-Authenticate': 'The Bearer challenge, with an error if the token is invalid' }),
-    ...((status === 429 || status === 503) && { 'Retry-After': 'Seconds until a retry' }),
+    ...(invitesRetry(status) && { 'Retry-After': 'Seconds until a retry' }),
   }
   return objectOf(Object.entries(headers).map(([name, description]) => [name, { description, schema: TEXT }]))
 }
@@ -70,7 +70,9 @@ function responsesOf(variants: readonly HttpEndpoint[]): object {
     }
     for (const status of errorsOf(endpoint)) {
       const codes = Object.entries(ERRORS).filter(([, row]) => row.status === status)
-      const description = codes.map(([code, row]) => `${code}: ${row.title}`).join('. ')
+      const titles = codes.map(([code, row]) => `${code}: ${row.title}`)
+      if (status === 504 && endpoint.method !== 'GET') titles.push('Any code of 429 or 503, if the outcome is unknown')
+      const description = titles.join('. ')
       add(endpoint, status, description, { 'application/problem+json': { schema: ref('Problem') } })
     }
   }

@@ -64,7 +64,7 @@ const problem = object({
   reason: optional(text),
   /** With OVERLOADED: the name of the limit that was reached, such as `pending-writes`. */
   limit: optional(text),
-  /** With 429 and 503: when to retry. */
+  /** With 429, 503 and some 504 errors: when to retry. Check `outcome` before you retry a write. */
   retryAfterMs: optional(count),
   /** If the connection does not meet the TLS requirements of the node: what it lacks. */
   needs: optional(oneOf('https', 'client-certificate')),

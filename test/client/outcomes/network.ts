@@ -6,7 +6,7 @@ import {
   encodeBatchRequest,
   encodeBatchResponse,
 } from '../../../src/api/codec/batch-codec.ts'
-import { ERRORS } from '../../../src/api/errors.ts'
+import { ERRORS, statusOf } from '../../../src/api/errors.ts'
 import { TransportError, type TransportRequest, type TransportResponse } from '../../../src/client/index.ts'
 import { SESSION } from '../../../src/client/sessions/session.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
@@ -215,7 +215,7 @@ export class FaultyNetwork {
         const { code, outcome } = this.#someError()
         if (outcome === 'unknown') this.#leaveInDoubt(request, items, ids.flat())
         if (prng.chance(1, 4)) await delay()
-        const problem = problemResponse(code, ERRORS[code].status, { outcome, retryable: ERRORS[code].isRetryable })
+        const problem = problemResponse(code, statusOf(code, outcome), { outcome, retryable: ERRORS[code].isRetryable })
         return respond(await problem(request), outcome === 'unknown' ? [] : all)
       }
       case 'errors of items':

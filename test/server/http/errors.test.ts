@@ -14,12 +14,13 @@ describe('an error from the node', () => {
       node.failure = new QuorateError(code, 'For a test.', { details: { compactRevision: 7 } })
       const response = await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
       const row = ERRORS[code]
-      const document = expectInjectedProblem(response, row.status, code)
+      const status = code === 'LEADERSHIP_LOST' ? 504 : row.status
+      const document = expectInjectedProblem(response, status, code)
       expect(document).toMatchObject({ detail: 'For a test.', outcome: row.outcome, compactRevision: 7 })
       expect(document.retryable).toBe(row.isRetryable)
       const saysWhen = row.status === 429 || row.status === 503
       expect('retryAfterMs' in document).toBe(saysWhen)
-      if (saysWhen) expect(response.headers['retry-after']).toMatch(/^[1-9]\d*$/)
+      if (saysWhen && status !== 504) expect(response.headers['retry-after']).toMatch(/^[1-9]\d*$/)
       else expect(response.headers).not.toHaveProperty('retry-after')
     }
   })
@@ -33,11 +34,18 @@ describe('an error from the node', () => {
     }
   })
 
-  it('keeps an outcome that the node has set explicitly', async () => {
+  it.each([
+    { method: 'DELETE', url: '/v1/kv/a' },
+    { method: 'POST', url: '/v1/kv/a?add=1' },
+    { method: 'POST', url: '/v1/leases', payload: { ttl: '1m' } },
+  ])('invites no HTTP library to retry $method $url if the outcome is unknown', async (request) => {
     const { app, node } = await openApp()
-    node.failure = new QuorateError('SHUTTING_DOWN', 'Already proposed.', { outcome: 'unknown' })
-    const response = await app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
-    expect(expectInjectedProblem(response, 503, 'SHUTTING_DOWN').outcome).toBe('unknown')
+    for (const code of codes.filter((one) => [429, 503].includes(ERRORS[one].status))) {
+      node.failure = new QuorateError(code, 'Already proposed.', { outcome: 'unknown', details: { retryAfterMs: 9 } })
+      const response = await app.server.inject(request)
+      expect(expectInjectedProblem(response, 504, code)).toMatchObject({ outcome: 'unknown', retryAfterMs: 9 })
+      expect(response.headers).not.toHaveProperty('retry-after')
+    }
   })
 
   it('can specify its own retry delay', async () => {
