@@ -51,9 +51,6 @@ echo "starting three nodes"
 compose up -d n1 n2 n3 >"$work/up" 2>&1 || { cat "$work/up" >&2; fail "the containers could not be started"; }
 for name in n1 n2 n3; do within 120 healthy $name || fail "$name was not healthy within two minutes"; done
 
-warns_of_secret() { [[ $(docker logs "$(compose ps -q "$1")" 2>&1) == *'the public default'* ]]; }
-warns_of_secret n1 || fail "n1 did not warn of the public secret"
-
 echo "writing through each node, reading through each other"
 for writer in 1 2 3; do
   curl -sSf -m 10 -X PUT --data-binary "from n$writer" "$(url $writer)/v1/kv/hello/$writer" || fail "a write through n$writer"
@@ -178,6 +175,13 @@ without_profile exec -T n1 quorate backup - >"$work/main.backup" || fail "the ba
 chmod a+r "$work/main.backup"
 with_backup backup verify /main.backup
 
+echo "getting an admin token with the generated secret"
+rescue() {
+  without_profile exec -T n1 sh -c '(printenv QUORATE_PEER_SECRET | grep . || cat /secret/peer-secret) |
+    quorate auth rescue --peer n1:7701 --peer-secret-file /dev/stdin' >"$work/token"
+}
+rescue || fail "the generated secret gave no admin token"
+
 echo "resetting the cluster"
 quietly compose down --volumes
 own=label=com.docker.compose.project=quorate-trial
@@ -221,6 +225,6 @@ for node in 1 2 3 4 5; do
   within 60 has_last_write $node || fail "n$node does not serve HTTPS"
   if scheme=http has_last_write $node; then fail "n$node serves plain HTTP"; fi
   [[ $(compose exec -T "n$node" printenv QUORATE_PEER_SECRET) == "$secret" ]] || fail "n$node has another secret"
-  if warns_of_secret "n$node"; then fail "n$node warns of the public secret"; fi
 done
+rescue || fail "the secret in .env gave no admin token"
 echo "passed"
