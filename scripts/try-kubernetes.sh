@@ -26,6 +26,8 @@ release() {
   helm --namespace "$namespace" "$1" "$2" $chart --timeout ${limit}s \
     --set-string "image.repository=${image%:*},image.tag=${image##*:}" "${@:3}" >"$work/helm" 2>&1
 }
+# open_release install|upgrade FLAGS...: the release that the writers use, without tokens.
+open_release() { release "$1" quorate --set openAccess=true "${@:2}"; }
 # rejected REASON install|upgrade NAME FLAGS...
 rejected() { ! release "${@:2}" && grep -q "$1" "$work/helm" || fail "helm ${*:2} was not rejected with: $1"; }
 step() { echo "[$SECONDS s] $*"; }
@@ -64,6 +66,7 @@ zones_match() {
   [[ -n $labels && $reported == "$labels" ]]
 }
 secret_of() { k get secret "$@" --output 'jsonpath={..data}'; }
+asks_for_choice() { [[ $(k logs "$1") == *QUORATE_OPEN_ACCESS* ]]; }
 no_pods() { [[ -z $(k get pods --selector "app=$1" --output name) ]]; }
 restrict() { kubectl label namespace "$namespace" --overwrite "pod-security.kubernetes.io/enforce=$1" >"$work/last"; }
 
@@ -191,7 +194,8 @@ END
 start_old_release() {
   step "applying the manifest of 0.4.0, and writing $store_mb MB to a store"
   restrict baseline
-  sed "s|image: .*|image: $old_image|" scripts/release/try-kubernetes/kubernetes-0.4.0.yaml | k apply --filename -
+  sed -e "s|image: .*|image: $old_image|" -e "s|peer-secret: .*|peer-secret: '$(openssl rand -hex 32)'|" \
+    scripts/release/try-kubernetes/kubernetes-0.4.0.yaml | k apply --filename -
   rolled_out quorate
   await "a store is created" quorate quorate-0 store create orders
   await "the store is healthy" store_healthy quorate-0
@@ -202,38 +206,45 @@ start_old_release() {
   writes_continue
 }
 
-# apply_manifest IMAGE READINESS_PATH
+# apply_manifest IMAGE SED_ARGUMENTS...
 apply_manifest() {
-  sed -e "s|image: .*|image: $1|" -e "s|/readyz?stores|$2|" docs/kubernetes.yaml | k apply --filename -
+  sed -e "s|image: .*|image: $1|" -e '/QUORATE_OPEN_ACCESS/s/# //' "${@:2}" docs/kubernetes.yaml | k apply --filename -
   rolled_out quorate
   writes_continue
 }
 
 upgrade() {
-  step "applying docs/kubernetes.yaml over it"
+  step "applying docs/kubernetes.yaml over it without a choice of access, which must stop the rollout"
   restrict restricted
-  apply_manifest "$image" '/readyz?stores'
+  sed "s|image: .*|image: $image|" docs/kubernetes.yaml | k apply --filename -
+  await "the first new pod asks for a choice" asks_for_choice quorate-2
+  ! k rollout status statefulset/quorate --timeout 20s >"$work/last" 2>&1 || fail "the rollout did not stop"
+  writes_continue
+
+  step "applying it with open access"
+  apply_manifest "$image"
 
   step "rolling back to 0.4.0 without Helm"
-  apply_manifest "$old_image" /readyz
+  apply_manifest "$old_image" -e 's|path: /health.*|path: /readyz|'
 
   step "handing the cluster over to Helm, with the new image"
   local before flags=(--take-ownership)
   before=$(secret_of quorate)
   [[ $(helm version --short) == v3.* ]] || flags+=(--server-side=false)
-  release install quorate "${flags[@]}" || fail "the installation"
+  rejected 'Choose who may use' install quorate "${flags[@]}"
+  open_release install "${flags[@]}" || fail "the installation"
   [[ $(secret_of quorate) == "$before" ]] || fail "the peer secret changed"
   rolled_out quorate
   writes_continue
 
   step "rolling back to 0.4.0 with Helm"
-  release upgrade quorate --set-string "image.repository=${old_image%:*},image.tag=${old_image##*:},readinessPath=/readyz" ||
+  open_release upgrade --set-string "image.repository=${old_image%:*},image.tag=${old_image##*:},readinessPath=/readyz" ||
     fail "the rollback"
   rolled_out quorate
   writes_continue
 
   step "upgrading again, and finishing the upgrade"
-  release upgrade quorate --set 'readinessPath=/readyz?stores' || fail "the upgrade"
+  open_release upgrade || fail "the upgrade"
   rolled_out quorate
   await "the upgrade is finished" quorate quorate-0 upgrade finish
   healthy quorate-0
@@ -251,16 +262,16 @@ restart() {
 
 resize() {
   step "growing to five nodes"
-  release upgrade quorate --set replicas=5 || fail "the upgrade"
+  open_release upgrade --set replicas=5 || fail "the upgrade"
   rolled_out quorate
   await "five nodes vote" voters 5
   writes_continue
 
   step "shrinking to three nodes, which must be rejected until the members are removed"
-  ! release upgrade quorate --set replicas=3 || fail "the pods of members were deleted"
+  ! open_release upgrade --set replicas=3 || fail "the pods of members were deleted"
   k logs job/quorate-shrink-check | grep 'member remove quorate-3 quorate-4' || fail "the upgrade failed for another reason"
   await "the members are removed" quorate quorate-0 member remove quorate-3 quorate-4
-  release upgrade quorate --set replicas=3 || fail "the upgrade"
+  open_release upgrade --set replicas=3 || fail "the upgrade"
   k wait --for delete pod/quorate-3 pod/quorate-4 --timeout ${limit}s
   k delete pvc data-quorate-3 data-quorate-4 || fail "the volumes were not retained"
   voters 3 || fail "three nodes do not vote"
@@ -302,7 +313,7 @@ restore() {
   sed "s|image: .*|image: $image|" scripts/deploy/restore-pod.yaml >"$work/restore-pod.yaml"
   await "the namespace has its service account" k get serviceaccount default
   manual "Restore a backup" 1
-  release install quorate || fail "the installation"
+  open_release install || fail "the installation"
   rolled_out quorate
   await "three nodes vote" voters 3
   manual "Restore a backup" 2

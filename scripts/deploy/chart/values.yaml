@@ -55,9 +55,13 @@ tls:
   # Requires client certificates from the CA in ca.crt. The CLI in the pods presents tls.crt.
   clientCertificates: false
 
+# Gives full access to anyone who can reach the pods, unless accounts are enforced. The chart does not render
+# without this value, accounts.enabled or required client certificates.
+openAccess: false
+
 accounts:
-  # Enforces permissions in a new cluster. In one that has been used, also run: quorate auth mode enforce
-  # By default, the admin token is generated once and kept.
+  # Creates an admin and enforces accounts, unless the cluster has accounts already. In a running cluster, clients
+  # without a token are then rejected. By default, the admin token is generated once and kept.
   enabled: false
   # A Secret with the key admin-token.
   existingSecret: ''
@@ -95,9 +99,9 @@ settings: {}
 
 # How long a terminating pod keeps serving while it is removed from the Service.
 shutdownDelaySeconds: 5
-# The path of the readiness probe. With /health?exclude=NOSPACE&stores, pods with full disks stay in the Service, and
-# serve reads and keep-alives.
-readinessPath: /readyz?stores
+# The path of the readiness probe. By default, pods with full disks stay in the Service, and serve reads and
+# keep-alives. With /readyz?stores, they leave it.
+readinessPath: /health?exclude=NOSPACE&stores
 
 networkPolicy:
   # Closes the peer ports to other pods, and the client ports to all but these clients.
@@ -125,10 +129,13 @@ tolerations: []
 affinity: {}
 # A high priority protects the pods from preemption.
 priorityClassName: ''
-# The pods are spread over these topologies. DoNotSchedule makes that a requirement.
 spread:
+  # The pods are spread over these topologies.
   topologyKeys: [kubernetes.io/hostname, topology.kubernetes.io/zone]
+  # DoNotSchedule makes an even spread a requirement. Pods then run only on machines with all labels in topologyKeys.
   whenUnsatisfiable: ScheduleAnyway
+  # With DoNotSchedule, no zone gets a second pod until this many zones have machines. Use 3 to survive a zone's loss.
+  minZones: 1
 zones:
   # Takes each node's zone from its pod's label topology.kubernetes.io/zone, which Kubernetes sets from version 1.35.
   # A zone in settings or extraEnv takes precedence.

@@ -6,7 +6,7 @@ metadata:
   name: quorate
 stringData:
   # openssl rand -hex 32
-  peer-secret: change-me-this-default-is-public
+  peer-secret: ''
 ---
 # For clients: http://quorate:7700
 apiVersion: v1

@@ -18,6 +18,7 @@ const EVERYTHING = [
   'extraEnv[0].name=A,extraVolumes[0].name=v,extraVolumeMounts[0].name=v,service.annotations.a=b',
   'serviceAccount.create=true,serviceAccount.annotations.role=r,podLabels.team=a,extraContainers[0].name=proxy',
   'settings.listen=0.0.0.0:7700,settings.peer-listen=0.0.0.0:7701,zones.enabled=true',
+  'spread.whenUnsatisfiable=DoNotSchedule,spread.minZones=3',
 ].join(',')
 
 function run(program, args, env = process.env) {
@@ -25,7 +26,8 @@ function run(program, args, env = process.env) {
   return { status, output: stdout + stderr }
 }
 
-const template = (context, ...flags) => run(programFor(context, 'helm'), ['template', 'quorate', CHART, ...flags])
+const templateOnly = (context, ...flags) => run(programFor(context, 'helm'), ['template', 'quorate', CHART, ...flags])
+const template = (context, ...flags) => templateOnly(context, '--set', 'openAccess=true', ...flags)
 const valueOf = (manifest, variable) => new RegExp(`name: ${variable}\\n +value: (.+)`).exec(manifest)?.[1]
 
 /** Returns the rendered resources by their kind. */
@@ -34,7 +36,7 @@ function render(context, values) {
   return Object.fromEntries(documents.map((document) => [document.kind, document]))
 }
 
-it.for(['replicas=3', EVERYTHING])('passes helm lint with %s', (values, context) => {
+it.for(['openAccess=true', EVERYTHING])('passes helm lint with %s', (values, context) => {
   expect(run(programFor(context, 'helm'), ['lint', '--strict', CHART, '--set', values])).toMatchObject({ status: 0 })
 })
 
@@ -43,10 +45,56 @@ it('is the source of docs/kubernetes.yaml: run scripts/deploy/render.sh after a 
   expect(run('scripts/deploy/render.sh', ['--check'])).toEqual({ status: 0, output: '' })
 })
 
-it('offers a readiness probe that ignores free space', (context) => {
-  const path = '/health?exclude=NOSPACE&stores'
-  const { StatefulSet } = render(context, `readinessPath=${path}`)
-  expect(StatefulSet.spec.template.spec.containers[0].readinessProbe.httpGet.path).toBe(path)
+it('keeps pods with full disks in the Service', (context) => {
+  const { readinessProbe } = render(context, 'replicas=3').StatefulSet.spec.template.spec.containers[0]
+  expect(readinessProbe.httpGet.path).toBe('/health?exclude=NOSPACE&stores')
+})
+
+it.for([
+  'replicas=3',
+  // --reuse-values keeps the values of an earlier chart, which lack this one.
+  'openAccess=null',
+  'tls.existingSecret=tls',
+  'tls.existingSecret=tls,tls.clientCertificates=true,tls.mode=accept',
+])('asks for a choice of access with %s', (values, context) => {
+  const output = expect.stringMatching(/accounts\.enabled=true.*openAccess=true/)
+  expect(templateOnly(context, '--set', values)).toEqual({ status: 1, output })
+})
+
+it.for([
+  ['openAccess=true', '"yes"'],
+  ['openAccess=true,accounts.enabled=true', '"yes"'],
+  ['accounts.enabled=true', undefined],
+  ['tls.existingSecret=tls,tls.clientCertificates=true', undefined],
+])('accepts %s as the choice of access', ([values, openAccess], context) => {
+  const { status, output } = templateOnly(context, '--set', values)
+  expect([status, valueOf(output, 'QUORATE_OPEN_ACCESS')]).toEqual([0, openAccess])
+})
+
+it('prefers separate machines even without zones, in addition to the affinity in the values', (context) => {
+  const preferred = 'preferredDuringSchedulingIgnoredDuringExecution'
+  const affinityWith = (values) => render(context, values).StatefulSet.spec.template.spec.affinity
+  const podAffinityTerm = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'quorate' } } }
+  const apart = { weight: 100, podAffinityTerm }
+  expect(affinityWith('replicas=3')).toEqual({ podAntiAffinity: { [preferred]: [apart] } })
+  expect(affinityWith(`affinity.nodeAffinity.a=b,affinity.podAntiAffinity.${preferred}[0].weight=1`)).toEqual({
+    nodeAffinity: { a: 'b' },
+    podAntiAffinity: { [preferred]: [{ weight: 1 }, apart] },
+  })
+  expect(affinityWith('spread.topologyKeys={rack}')).toEqual({})
+})
+
+it.for([
+  ['spread.minZones=3', 3],
+  ['spread.minZones=null', undefined],
+])('sets the number of zones to wait for with %s', ([values, zones], context) => {
+  const { spec } = render(context, `spread.whenUnsatisfiable=DoNotSchedule,${values}`).StatefulSet.spec.template
+  expect(
+    spec.topologySpreadConstraints.map(({ minDomains, nodeTaintsPolicy }) => [minDomains, nodeTaintsPolicy]),
+  ).toEqual([
+    [undefined, 'Honor'],
+    [zones, 'Honor'],
+  ])
 })
 
 it('has the version of the package', () => {
@@ -149,6 +197,10 @@ it.for([
   ['initialMembers=2', 'initialMembers'],
   ['replica=5', 'replica'],
   ['settings.initial-cluster=a', 'managed by the chart'],
+  ['settings.open-access=yes', 'managed by the chart'],
+  ['openAccess=no', 'openAccess'],
+  ['spread.minZones=3', 'needs spread.whenUnsatisfiable'],
+  ['spread.minZones=3,spread.whenUnsatisfiable=DoNotSchedule,spread.topologyKeys={rack}', 'in spread.topologyKeys'],
   ['settings.listen=0.0.0.0:80', 'must use port 7700'],
   ['podLabels.app=a', 'managed by the chart'],
   ['serviceAccount.annotations.a=b', 'needs serviceAccount.create'],

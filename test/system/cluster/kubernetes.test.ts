@@ -24,7 +24,6 @@ afterAll(async () => {
 const addressOf = (ordinal, port) => `127.0.0.1:${firstPort + 10 * Number(ordinal) + Number(port)}`
 
 function environmentOf(name) {
-  const secret = /peer-secret: "(.+)"/.exec(manifest)[1]
   const given = [...manifest.matchAll(/- name: (QUORATE_\w+)\n +value: (.+)/g)].map(([, variable, value]) => [
     variable,
     value
@@ -36,7 +35,7 @@ function environmentOf(name) {
   return {
     ...Object.fromEntries(given),
     QUORATE_NAME: name,
-    QUORATE_PEER_SECRET: secret,
+    QUORATE_PEER_SECRET: 'the secret that the operator created',
     QUORATE_DATA_DIR: join(folder, name),
     QUORATE_LISTEN: addressOf(ordinal, 0),
     QUORATE_PEER_LISTEN: addressOf(ordinal, 1),

@@ -75,6 +75,20 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
+{{/* The affinity in the values, plus a preference for machines that run no other pod of this release. */}}
+{{- define "quorate.affinity" -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) -}}
+{{- if has "kubernetes.io/hostname" (.Values.spread.topologyKeys | default list) -}}
+  {{- $selector := dict "matchLabels" (dict "app" (include "quorate.name" .)) -}}
+  {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector -}}
+  {{- $key := "preferredDuringSchedulingIgnoredDuringExecution" -}}
+  {{- $rules := $affinity.podAntiAffinity | default dict -}}
+  {{- $preferred := append (get $rules $key | default list) (dict "weight" 100 "podAffinityTerm" $term) -}}
+  {{- $_ := set $affinity "podAntiAffinity" (set $rules $key $preferred) -}}
+{{- end -}}
+{{- toYaml $affinity -}}
+{{- end }}
+
 {{/* The variables with which the CLI reaches the nodes over HTTPS. */}}
 {{- define "quorate.cliTls" -}}
 - name: QUORATE_CA_FILE
@@ -113,10 +127,19 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- if and .Values.tls.clientCertificates (not .Values.tls.existingSecret) -}}
   {{- fail "tls.clientCertificates needs tls.existingSecret." -}}
 {{- end -}}
+{{- $requiresCertificates := and .Values.tls.clientCertificates (eq .Values.tls.mode "require") -}}
+{{- if not (or .Values.accounts.enabled .Values.openAccess $requiresCertificates) -}}
+  {{- fail "Choose who may use this cluster. With --set accounts.enabled=true, every client needs a token, even in a running cluster. With --set openAccess=true, anyone who can reach the pods has full access. To keep a running cluster without accounts as it is, choose openAccess." -}}
+{{- end -}}
+{{- if gt (int .Values.spread.minZones) 1 -}}
+  {{- if not (and (eq .Values.spread.whenUnsatisfiable "DoNotSchedule") (has "topology.kubernetes.io/zone" .Values.spread.topologyKeys)) -}}
+    {{- fail "spread.minZones needs spread.whenUnsatisfiable=DoNotSchedule, and topology.kubernetes.io/zone in spread.topologyKeys." -}}
+  {{- end -}}
+{{- end -}}
 {{- if and .Values.prometheus.podMonitor .Values.accounts.enabled (not .Values.prometheus.tokenSecret) -}}
   {{- fail "With accounts, prometheus.podMonitor needs prometheus.tokenSecret." -}}
 {{- end -}}
-{{- range list "name" "data-dir" "initial-cluster" "join" "advertise" "peer-advertise" "when-lost" "shutdown-delay" "peer-secret" "peer-secret-file" "admin-token-file" "tls" "tls-cert" "tls-key" "tls-client-ca" "backup-to" "backup-key-file" -}}
+{{- range list "name" "data-dir" "initial-cluster" "join" "advertise" "peer-advertise" "when-lost" "shutdown-delay" "peer-secret" "peer-secret-file" "admin-token-file" "open-access" "tls" "tls-cert" "tls-key" "tls-client-ca" "backup-to" "backup-key-file" -}}
   {{- if hasKey ($.Values.settings | default dict) . -}}
     {{- fail (printf "settings.%s is managed by the chart. Remove it." .) -}}
   {{- end -}}
