@@ -9,7 +9,7 @@ import {
   type ServerResponse,
 } from 'node:http'
 import { connect, createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net'
-import { ERRORS, statusOf, type ErrorCode, type Outcome } from '../../src/api/errors.ts'
+import { ERRORS, statusOf as httpStatusOf, type ErrorCode, type Outcome } from '../../src/api/errors.ts'
 import { BATCH_TYPE, foundEverywhere } from './batch-responses.ts'
 
 export interface SeenRequest {
@@ -199,7 +199,7 @@ export function json(status: number, body: unknown, type = 'application/json; ch
 
 export function problem(code: ErrorCode, extra: Readonly<Record<string, unknown>> = {}): Step {
   const { outcome, isRetryable, title } = ERRORS[code]
-  const status = statusOf(code, (extra['outcome'] as Outcome | undefined) ?? outcome)
+  const status = httpStatusOf(code, (extra['outcome'] as Outcome | undefined) ?? outcome)
   const body = {
     type: 'urn:x',
     title,

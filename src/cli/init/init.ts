@@ -14,7 +14,8 @@ import { CertificateAuthority } from '../../server/tls/issue.ts'
 import { makeDurableDirectories } from '../../storage/make-directories.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { replaceFile } from '../shared/files.ts'
-import { CommandFailure, EXIT, reportError, usageError, warn, writeJson } from '../shared/output.ts'
+import { recordChange } from '../shared/outcome.ts'
+import { asOutputFailure, CommandFailure, EXIT, reportError, usageError, warn, writeJson } from '../shared/output.ts'
 import { checkMachines, nextPlan, PLAN_FILE, urlOf, type ClusterPlan, type InitOptions } from './cluster-plan.ts'
 import { machineFiles } from './machine-files.ts'
 
@@ -41,6 +42,7 @@ export async function init(
       await makeDurableDirectories(dirname(path), 0o700)
       if (text !== readIfPresent(path)) await replaceFile(path, { keepsPermissions: true }, (append) => append(text))
     }
+    recordChange(io)
     if (isExtended)
       await warn(io, options, 'the CA was renewed; give all clients the new ca.pem before the old one expires')
     if (plan.backupTo === undefined) await warn(io, options, 'without --backup-to, the cluster writes no backups')
@@ -54,7 +56,7 @@ export async function init(
     await (options.json ? writeJson(io, { machines }) : write(io.stdout, `${lines.join('')}${next}`))
     io.exitWith(EXIT.ok)
   } catch (error) {
-    const failure = failureOf(error)
+    const failure = failureOf(asOutputFailure(io, error))
     await reportError(io, failure, options.json === true, undefined)
     io.exitWith(failure.exitCode)
   }
