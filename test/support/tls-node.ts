@@ -31,6 +31,7 @@ export async function startTlsNode({ cert, key }: KeyedCertificate, clientCa: st
     'tls-cert': file('cert', cert),
     'tls-key': file('key', key),
     'tls-client-ca': file('ca', clientCa),
+    tls: 'accept',
     'tls-client-account': 'common-name',
     'admin-token-file': file('token', TOKEN),
   }
