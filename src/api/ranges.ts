@@ -41,3 +41,6 @@ export function growthOf(range: KeyRange, change: { readonly key: KeyString; rea
   if (change.version > 1 || !isInRange(range, change.key)) return 0
   return change.version === 1 ? 1 : -1
 }
+
+/** No key sorts before a single zero byte. */
+export const coversAllKeys = ({ from, to }: KeyRange): boolean => from <= '\0' && to === undefined

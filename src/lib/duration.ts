@@ -24,16 +24,20 @@ const termWith = (unit: string): string => String.raw`(?:(\d+(?:\.\d+)?)\s*|an?\
 /** Matching one term at a time keeps the time linear in the input length. */
 const TERM = new RegExp(termWith('[a-z]+'), 'gy')
 
+/** In systemd and elsewhere, `6M` means six months. Minutes must therefore be written in another way. */
+export const LIKE_MONTHS = /^\s*[\d.]+\s*M\s*$/
+
 /** Returns the syntax of a duration with a default unit, as a JSON Schema pattern. Such patterns have no `i` flag. */
 export function durationPattern(): string {
   const term = termWith([...UNIT_MS.keys()].join('|'))
   const inAnyCase = term.replaceAll(/(?<!\\)[a-z]/g, (letter) => `[${letter}${letter.toUpperCase()}]`)
-  return String.raw`^(?:\d+|\s*(?:(?:\b|(?=\d))${inAnyCase})+)$`
+  return String.raw`^(?!${LIKE_MONTHS.source.slice(1)})(?:\d+|\s*(?:(?:\b|(?=\d))${inAnyCase})+)$`
 }
 
 /**
- * Parses a duration such as `300ms`, `1.5h`, `1h30m`, `2 days` or `an hour`, ignoring case. Returns whole milliseconds,
- * or undefined if the text is invalid or too large to be exact. A nonzero duration is never rounded down to zero.
+ * Parses a duration such as `300ms`, `1.5h`, `1h30m`, `2 days` or `an hour`, ignoring case except in `6M`. Returns whole
+ * milliseconds, or undefined if the text is invalid or too large to be exact. A nonzero duration is never rounded down
+ * to zero.
  * @param defaultUnitMs The unit of a bare integer. If it is omitted, a unit is required.
  */
 export function parseDurationMs(text: string, defaultUnitMs?: number): number | undefined {
@@ -43,14 +47,8 @@ export function parseDurationMs(text: string, defaultUnitMs?: number): number | 
   return Number.isSafeInteger(rounded) ? rounded : undefined
 }
 
-/** In systemd and elsewhere, `6M` means months. Returns a warning that follows the name of a setting or a flag. */
-export function monthsWarning(text: string): string | undefined {
-  const [, amount] = /^(\d+(?:\.\d+)?)\s*M$/.exec(text) ?? []
-  if (amount === undefined || Number(amount) === 0) return undefined
-  return `is ${text}, which means minutes, not months; write ${amount}m or ${Math.round(Number(amount) * 30)}d`
-}
-
 function sumOfTerms(input: string): number | undefined {
+  if (LIKE_MONTHS.test(input)) return undefined
   const text = input.trim().toLowerCase()
   let sumMs = 0
   let consumed = 0

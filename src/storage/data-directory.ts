@@ -12,7 +12,7 @@ import { createIncarnations, openIncarnations } from './incarnation-registry.ts'
 import { makeDurableDirectories } from './make-directories.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
-import { asError, messageOf } from '../lib/errors.ts'
+import { asError, isOutOfSpace, messageOf } from '../lib/errors.ts'
 import { finishRetirement, RETIRED } from './retirement.ts'
 import { openStarts } from './start-registry.ts'
 
@@ -83,6 +83,7 @@ const INITIALISATION_FILES = new Set([
   'identity.tmp',
   'ballast',
   'ballast.tmp',
+  'ballast.released',
   'groups',
 ])
 
@@ -108,10 +109,12 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     if (lock.flockUnavailable !== undefined)
       logger.info({ reason: lock.flockUnavailable }, `flock is unavailable, so this process must not read ${path}/LOCK`)
     await ballast.releaseIfFull()
+    await ballast.checkQuota()
     await finishRetirement(fileSystem, path)
     const paths = { fileSystem, path, groupPath: `${path}/groups/0` }
     return await openLocked(paths, self, options.random ?? cryptoRandom, { lock, ballast, mustExist })
   } catch (error) {
+    await ballast.releaseAfter(error)
     await lock?.release()
     throw translateError(path, error)
   }
@@ -260,7 +263,7 @@ function translateError(path: string, error: unknown): Error {
       error,
     )
   }
-  if (code === 'ENOSPC' || code === 'EDQUOT') {
+  if (isOutOfSpace(error)) {
     return new DataDirectoryError('DISK_FULL', `no disk space left for ${path}: ${message}`, error)
   }
   return asError(error)

@@ -81,7 +81,7 @@ export async function run(args: readonly string[], options: RunOptions = {}): Pr
     const program = programFor(held.io, (text) => (stderr += text))
     formatUsageErrors(program, args.includes('--json'))
     checkHelpFlags(program, args)
-    checkDroppedArguments(program, args, held.io)
+    checkDroppedArguments(program, args)
     await program.parseAsync([...args], { from: 'user' })
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error

@@ -16,7 +16,7 @@ import { openAmnesiaFlag } from '../../src/storage/amnesia-flag.ts'
 import { openDataDirectory } from '../../src/storage/data-directory.ts'
 import { eraseRetired } from '../../src/storage/erase-retired.ts'
 import { FileMonitor } from '../../src/storage/file-monitor.ts'
-import { createZeroFilled } from '../../src/storage/file-system.ts'
+import { createFilled } from '../../src/storage/file-system.ts'
 import { makeDurableDirectories } from '../../src/storage/make-directories.ts'
 import { nodeFileSystem as fileSystem } from '../../src/storage/node-file-system.ts'
 import { retireContent } from '../../src/storage/retirement.ts'
@@ -178,7 +178,7 @@ export const OPERATIONS = {
   'creating the vote file': { run: async (at) => (await VoteFile.open(fileSystem, join(at, 'vote'))).close() },
   'creating a log': { prepare: files('votes/file'), run: (at) => appendTo(at, 1) },
   'continuing a log': { prepare: (at) => (files('votes/file')(at), appendTo(at, 1)), run: (at) => appendTo(at, 2) },
-  'filling a file with zeros': { isNameLeft: true, run: (at) => createZeroFilled(fileSystem, join(at, 'file'), 512) },
+  'filling a file with zeros': { isNameLeft: true, run: (at) => createFilled(fileSystem, join(at, 'file'), 512) },
   'syncing a monitored file': {
     prepare: files('file'),
     run: async (at) => {

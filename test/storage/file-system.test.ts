@@ -4,7 +4,7 @@ import path from 'node:path'
 import { describe, expect, test } from 'vitest'
 
 import { Prng } from '../../src/lib/prng.ts'
-import { createZeroFilled, readWholeFile, type FileSystem } from '../../src/storage/file-system.ts'
+import { createFilled, readWholeFile, type FileSystem } from '../../src/storage/file-system.ts'
 import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { temporaryDirectory } from './support.ts'
@@ -34,7 +34,7 @@ describe.each(disks)('files on %s', (_, make) => {
     expect(bytes.toString('latin1', 0, 5)).toBe('\0\0hel')
     await handle.sync()
     await handle.close()
-    await createZeroFilled(disk, `${folder}/b`, 1024 * 1024 + 10)
+    await createFilled(disk, `${folder}/b`, 1024 * 1024 + 10)
     expect(await disk.stat(`${folder}/b`)).toEqual({ isDirectory: false, sizeBytes: 1024 * 1024 + 10 })
     await disk.rename(`${folder}/a`, `${folder}/c`)
     await disk.syncDirectory(folder)

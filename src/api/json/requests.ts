@@ -7,6 +7,8 @@ const authChanges = object({
   mode: optional(authMode),
   /** Roles by name. Null removes a role. */
   roles: optional(record(orNull(refined(role, { required: [] })))),
+  /** Required if a grant has the empty prefix, and so covers every name. */
+  all: optional(flag),
   /** Accounts by name. Null removes an account and its tokens. */
   accounts: optional(record(orNull(account))),
   /** Ids of the tokens to revoke. */
@@ -19,6 +21,8 @@ export const RevertRequest = object({
   /** Reverts all keys with this prefix. */
   prefix: optional(text),
   prefix64: optional(text),
+  /** Required if the prefix is empty, and so covers every key. */
+  all: optional(flag),
   /** A timestamp with a zone such as 2026-12-18T10:30:00Z, an age such as 2h, or a revision such as r812. */
   to: text,
   /** Rejects the request if an affected key was changed after this revision. */

@@ -23,8 +23,8 @@ export function removedFromRole(
   const removed = flagsOf({ grants, cluster: before.cluster.filter((each) => !after.cluster.includes(each)) })
   if (removed.length === 0) return undefined
   const restore = restoreWith(connection, ['role', name, ...flagsOf(after), ...removed])
-  // The command would read such a prefix as one key, and an escaped character as other text.
-  const isExact = printable(restore) === restore && !grants.some(({ prefix = '' }) => /.=$/.test(prefix))
+  // The command would read such a prefix as one key or reject it, and read an escaped character as other text.
+  const isExact = printable(restore) === restore && !grants.some(({ prefix = '' }) => /.=$|\*$/.test(prefix))
   const remedy = isExact ? restore : `To restore these grants, use POST /v1/auth: ${JSON.stringify(grants)}`
   return `removed from the role ${name}: ${removed.map(shellQuote).join(' ')}. ${remedy}`
 }
@@ -34,7 +34,9 @@ const covers = (outer: Grant, inner: Grant): boolean =>
   (outer.prefix === undefined ? outer.key === inner.key : (inner.key ?? inner.prefix!).startsWith(outer.prefix))
 
 const flagsOf = ({ grants, cluster }: Role): string[] => [
-  ...grants.flatMap(({ key, prefix, allow }) => allow.flatMap((each) => [`--${each}`, prefix ?? `${key}=`])),
+  ...grants.flatMap(({ key, prefix, allow }) =>
+    allow.flatMap((each) => (prefix === '' ? [`--${each}-all`] : [`--${each}`, prefix ?? `${key}=`])),
+  ),
   ...cluster.flatMap((each) => ['--cluster', each]),
 ]
 

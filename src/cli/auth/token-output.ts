@@ -15,8 +15,8 @@ import { messageOf } from '../../lib/errors.ts'
 import { isNullDevice } from '../../platform/descriptors.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { isStdout } from '../shared/files.ts'
-import { CommandFailure, EXIT, warn, writeJson } from '../shared/output.ts'
-import { withConnection, type ConnectionFlags } from '../shared/suggested-command.ts'
+import { CommandFailure, EXIT, usageError, warn, writeJson } from '../shared/output.ts'
+import type { ConnectionFlags } from '../shared/suggested-command.ts'
 import { recorded } from '../shared/outcome.ts'
 
 /** Disk space that is reserved in advance; enough for any token. */
@@ -31,7 +31,13 @@ export const tokenPathOf = ({ output = '-' }: TokenDestination): string | undefi
   isStdout(output) ? undefined : output
 
 /** Whether the file is empty, as it is after the shell has created or truncated it for a redirection. */
-export const isEmptyFile = (file: number): boolean => fstatSync(file).size === 0
+const isEmptyFile = (file: number): boolean => fstatSync(file).size === 0
+
+/** Call it before a request that returns a token. */
+export function checkTokenDestination({ stdout: { fd } }: DataIo, options: TokenDestination): void {
+  if (tokenPathOf(options) === undefined && fd !== undefined && isNullDevice(fd))
+    throw usageError('the new token would be lost, because standard output is closed or /dev/null; pass --output FILE')
+}
 
 /**
  * Calls `create`, and writes its token, or with --json its whole result. `exitCode` tells a script whether the token
@@ -74,18 +80,15 @@ export async function deliverToken<T extends { readonly token: string | null }>(
 
 /** A file that the shell creates is usually readable by other users. Under sudo, its mode cannot be changed. */
 async function printSecret(io: DataIo, options: TokenDestination, line: string): Promise<void> {
-  const { fd, file } = io.stdout
+  const { file } = io.stdout
   let problem: string | undefined
-  if (fd !== undefined && isNullDevice(fd))
-    problem =
-      'the new token was discarded, because standard output is closed or /dev/null; if no admin token remains, run quorate auth rescue'
   try {
     if (file !== undefined && isEmptyFile(file) && (fstatSync(file).mode & 0o077) !== 0) fchmodSync(file, 0o600)
   } catch (error) {
     problem = `other users may be able to read the token's file (${messageOf(error)}); run chmod 600 on it`
   }
   if (!(await write(io.stdout, `${line}\n`))) throw new Error('standard output is closed')
-  if (problem !== undefined) await warn(io, options, withConnection(options, problem))
+  if (problem !== undefined) await warn(io, options, problem)
 }
 
 /** A new file that only its owner can read. It never replaces an existing file, and follows no symbolic link. */

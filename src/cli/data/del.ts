@@ -12,8 +12,8 @@ export const del = (io: DataIo, key: string | undefined, options: DelCommandOpti
   runCommand(io, options, async (context) => {
     const { client, signal } = context
     const { ifRevision, ifExists, prev, fence, note } = options
-    const keys = keysOf(key, options)
-    if (keys === undefined) throw usageError('specify either a KEY or a range (--prefix, --from or --to)')
+    const keys = keysOf(key, options.all === true ? { prefix: '' } : options)
+    if (keys === undefined) throw usageError('specify either a KEY, a range (--prefix, --from or --to) or --all')
     if (keys === 'range') return delRange(context, options)
     const name = argumentBytes(key!, options.key64, 'KEY')
     const result = await recorded(

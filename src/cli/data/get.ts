@@ -1,5 +1,4 @@
-// `quorate get`: reads a key or lists a range. A single value is written to stdout unmodified, and its metadata to
-// stderr.
+// `quorate get`: reads a key or lists a range. A single value is written to stdout, and its metadata to stderr.
 import type { Entry, GetResult, Key, PageOptions, ReadOptions } from '../../client/index.ts'
 import { localTime, resolvedText } from '../history/point-in-time.ts'
 import { write, type DataIo } from '../shared/data-io.ts'

@@ -7,6 +7,7 @@ import {
   type PurgeResult,
   type PurgeStatus,
 } from '../../client/index.ts'
+import { isKnown } from '../history/matching.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson, usageError } from '../shared/output.ts'
@@ -19,17 +20,9 @@ import { recorded } from '../shared/outcome.ts'
 export interface PurgeCommandOptions extends CommonOptions {
   readonly key64?: true
   readonly status?: true
+  readonly force?: true
 }
 
-interface PurgeReport extends PurgeResult {
-  /** Whether the key has a current value or a version in the history. Null if the history could not be read. */
-  readonly versionFound: boolean | null
-  readonly warnings: readonly string[]
-}
-
-const NO_VERSION =
-  'no version of this key was found: check its spelling. If its history was compacted, values left in the files are still erased'
-const NOT_A_PREFIX = 'purge takes one key, not a prefix: the keys below this one were not purged'
 const BACKUPS =
   'existing backups still contain the earlier values: delete them. Scheduled backups continue from a new base'
 
@@ -40,10 +33,9 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
     const result =
       key === undefined
         ? undefined
-        : await withElapsedTime(io, options, purgeKey(context, argumentBytes(key, options.key64, 'KEY')))
+        : await withElapsedTime(io, options, purgeKey(context, argumentBytes(key, options.key64, 'KEY'), options))
     const status = result ?? (await client.purgeStatus({ signal }))
-    const { previousCopies, notes } = await findCopies(status, options, signal)
-    const warnings = [...(result?.warnings ?? []), ...notes]
+    const { previousCopies, notes: warnings } = await findCopies(status, options, signal)
     if (options.json === true)
       await writeJson(io, {
         ...status,
@@ -102,34 +94,23 @@ async function findCopies(
 const copyWarning = ({ store, machine, path }: PreviousCopy): string =>
   `${path} on ${machine} is an earlier copy of ${store ?? 'a store'}, which no purge erases: delete it unless you need its data`
 
-/**
- * Purges the key even if it has no retained version, because the files may still hold values from its compacted
- * history.
- */
-async function purgeKey({ client, io, signal }: CommandContext, key: Key): Promise<PurgeReport> {
-  const result = await recorded(io, client.purge(key, { signal }))
-  const warnings = Buffer.from(key).toString('latin1').endsWith('/') ? [NOT_A_PREFIX] : []
-  if (result.currentRevision !== null) return { ...result, versionFound: true, warnings }
-  try {
-    const { done } = await client.history({ key }, { limit: 1, signal })[Symbol.asyncIterator]().next()
-    const versionFound = done !== true
-    return { ...result, versionFound, warnings: versionFound ? warnings : [NO_VERSION, ...warnings] }
-  } catch (error) {
-    // The purge has taken effect, so a failed check must not hide its result.
-    if (!(error instanceof ClientError)) throw error
-    const unchecked = `could not check whether this key has any version: ${error.message}`
-    return { ...result, versionFound: null, warnings: [unchecked, ...warnings] }
-  }
+/** The files may still hold values of a key whose history was compacted, so --force purges a key that is not known. */
+async function purgeKey(context: CommandContext, key: Key, { force }: PurgeCommandOptions): Promise<PurgeResult> {
+  const { client, io, signal } = context
+  if (force !== true && (await isKnown(context, { key })) === false)
+    throw usageError(
+      'no version of this key was found. Check its spelling; purge takes one key, not a prefix. If its history was compacted, pass --force to erase any values that are left in the files',
+    )
+  return recorded(io, client.purge(key, { signal }))
 }
 
-function resultLines(result: PurgeReport, options: CommonOptions): string[] {
-  const { currentRevision, complete, versionFound } = result
+function resultLines(result: PurgeResult, options: CommonOptions): string[] {
+  const { currentRevision, complete } = result
   const current =
     currentRevision === null
       ? 'the key has no current value'
       : `the current value (revision ${currentRevision}) stays; to erase it too, replace or delete it and purge again`
   const check = complete ? [] : [`not finished: check with ${suggestedCommand(options, ['purge', '--status'])}`]
-  if (versionFound === false) return [...statusLines(result), ...check]
   const erased = 'the earlier values of the key can no longer be read'
   return [erased, current, ...statusLines(result), BACKUPS, ...check]
 }

@@ -1,18 +1,10 @@
 // `quorate diff`: shows how a key or prefix has changed since a point in time.
 import type { Difference, FoundMoment } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
-import {
-  entryJson,
-  EXIT,
-  keyJson,
-  changeMetadataJson,
-  displayBytes,
-  warnOfMistake,
-  writeJson,
-} from '../shared/output.ts'
+import { entryJson, EXIT, keyJson, changeMetadataJson, displayBytes, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './format-diff.ts'
-import { missingSlashWarnings } from './missing-slash.ts'
+import { checkSlash } from './matching.ts'
 import { resolvedText, type PointInTimeArgument } from './point-in-time.ts'
 import { historyTarget, type HistoryTargetOptions } from './history-target.ts'
 
@@ -28,9 +20,7 @@ export const diff = (io: DataIo, name: string | undefined, options: DiffCommandO
     const moments = { since: since.moment, until: until?.moment }
     const target = historyTarget(name, options)
     const { from, to, keys, unknown } = await client.diff(target, { ...moments, signal })
-    if ('key' in target && keys.length === 0)
-      for (const text of await missingSlashWarnings(context, 'compare', [target.key], unknown))
-        await warnOfMistake(io, options, text)
+    if (keys.length + unknown.length === 0) await checkSlash(context, target, from.revision)
     if (options.json === true) {
       const rest = unknown.length === 0 ? {} : { unknown: unknown.map(keyJson) }
       await writeJson(io, { from: momentJson(from), to: momentJson(to), keys: keys.map(differenceJson), ...rest })

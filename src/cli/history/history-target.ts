@@ -11,14 +11,17 @@ export interface HistoryTargetOptions extends KeyOptions {
 
 export type HistoryCommandTarget = { readonly key: Key } | { readonly prefix: Key }
 
-export function historyTarget(name: string | undefined, { prefix, key64 }: HistoryTargetOptions): HistoryCommandTarget {
+export function historyTarget(
+  name: string | undefined,
+  { prefix, key64 }: Pick<HistoryTargetOptions, 'prefix' | 'key64'>,
+): HistoryCommandTarget {
   if (name !== undefined && prefix === undefined) {
     const key = argumentBytes(name, key64, 'KEY')
     const isPrefix = typeof key === 'string' ? key.endsWith('/') : key.at(-1) === SLASH
     return isPrefix ? { prefix: key } : { key }
   }
   if (name === undefined && prefix !== undefined) return { prefix: argumentBytes(prefix, key64, '--prefix') }
-  throw usageError("specify either a KEY, which may be a prefix such as config/, or --prefix ('' means all keys)")
+  throw usageError('specify either a KEY, which may be a prefix such as config/, or --prefix')
 }
 
 const SLASH = 0x2f

@@ -3,27 +3,19 @@
 import { ClientError, type RevertResult } from '../../client/index.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { confirm } from '../data/read-stdin.ts'
-import {
-  CommandFailure,
-  EXIT,
-  keyJson,
-  printable,
-  displayBytes,
-  warnOfMistake,
-  writeJson,
-  usageError,
-} from '../shared/output.ts'
+import { CommandFailure, EXIT, keyJson, displayBytes, writeJson, usageError } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './format-diff.ts'
 import { momentJson } from './diff.ts'
-import { missingSlashWarnings } from './missing-slash.ts'
+import { checkMatches } from './matching.ts'
 import { resolvedText, type PointInTimeArgument } from './point-in-time.ts'
 import { historyTarget, type HistoryTargetOptions, type HistoryCommandTarget } from './history-target.ts'
 import { recorded } from '../shared/outcome.ts'
 
 export interface RevertCommandOptions extends HistoryTargetOptions {
   readonly to: PointInTimeArgument
+  readonly all?: true
   readonly except?: readonly string[]
   readonly yes?: true
   readonly dryRun?: true
@@ -42,22 +34,17 @@ export const revert = (io: DataIo, name: string | undefined, options: RevertComm
 
 async function run(context: CommandContext, name: string | undefined, options: RevertCommandOptions): Promise<number> {
   const { client, io, signal } = context
-  const { except, note, json, yes, dryRun } = options
+  const { all, except, note, json, yes, dryRun } = options
   if (json === true && yes !== true && dryRun !== true)
     throw usageError('--json cannot ask for confirmation; add --yes or --dry-run')
-  const keys = historyTarget(name, options)
-  const outside = except?.filter((entry) => !canMatch(entry, keys)) ?? []
+  const keys = targetOf(name, options)
   const { preview, warning } = await plan(context, keys, options)
-  const excludedKeys = except?.filter((entry) => canMatch(entry, keys) && !entry.endsWith('/')) ?? []
-  const reverted = preview.keys.map(({ key }) => key)
-  const mistakes = await ('key' in keys
-    ? missingSlashWarnings(context, 'revert', [keys.key], reverted)
-    : missingSlashWarnings(context, 'exclude', excludedKeys, preview.excluded))
-  for (const text of mistakes) await warnOfMistake(io, options, text)
+  const since = preview.to.revision
+  if (preview.keys.length === 0 && all !== true) await checkMatches(context, keys, since)
+  for (const entry of except ?? []) await checkMatches(context, historyTarget(entry, {}), since, '--except ')
   const batches = warning === undefined ? undefined : true
   if (json !== true) {
-    const warnings = outside.map(outsideText).join('')
-    await write(io.stderr, `reverting to ${resolvedText(options.to, preview.to)}\n${unchangedText(preview)}${warnings}`)
+    await write(io.stderr, `reverting to ${resolvedText(options.to, preview.to)}\n${unchangedText(preview)}`)
     if (preview.keys.length === 0) {
       await write(io.stdout, 'nothing to revert: no key differs\n')
       return EXIT.ok
@@ -66,7 +53,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
     if (warning !== undefined) await write(io.stderr, warning)
   }
   if (dryRun === true) {
-    if (json === true) await writeJson(io, resultJson(preview, outside))
+    if (json === true) await writeJson(io, resultJson(preview))
     else await write(io.stdout, `dry run: ${countOf(preview.keys)} would be reverted\n`)
     return EXIT.ok
   }
@@ -78,7 +65,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
     )
   // Write only what the preview showed. The target revision is fixed, and the revert fails if an affected key has
   // changed since the preview.
-  const request = { to: preview.to.revision, ifRevision: preview.revision, except, note, batches, signal }
+  const request = { to: preview.to.revision, ifRevision: preview.revision, all, except, note, batches, signal }
   const progress = new ProgressLine(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
   let result: RevertResult
   try {
@@ -86,9 +73,17 @@ async function run(context: CommandContext, name: string | undefined, options: R
   } finally {
     await progress.end()
   }
-  if (json === true) await writeJson(io, resultJson(result, outside))
+  if (json === true) await writeJson(io, resultJson(result))
   else await write(io.stdout, `${countOf(result.keys)} reverted at revision ${result.revision}\n`)
   return EXIT.ok
+}
+
+function targetOf(name: string | undefined, options: RevertCommandOptions): HistoryCommandTarget {
+  if (options.prefix === '') throw usageError('--prefix is empty; to revert every key, pass --all instead')
+  const keys = historyTarget(name, options.all === true ? { prefix: '' } : options)
+  const outside = options.except?.find((entry) => entry === '' || !canMatch(entry, keys))
+  if (outside === undefined) return keys
+  throw usageError(`--except ${JSON.stringify(outside)} is outside the reverted keys; specify the full key or prefix`)
 }
 
 /**
@@ -101,9 +96,6 @@ function canMatch(entry: string, keys: HistoryCommandTarget): boolean {
   return 'key' in keys ? excluded === reverted : excluded.startsWith(reverted)
 }
 
-const outsideText = (entry: string): string =>
-  `warning: --except ${printable(entry)} is outside the reverted keys and excludes nothing; specify the full key or prefix\n`
-
 /**
  * Performs a dry run. Batches are requested only if one transaction is not enough, or if one request cannot compare
  * all keys in time, as when a large revert is resumed. `warning` is set in these cases.
@@ -111,9 +103,9 @@ const outsideText = (entry: string): string =>
 async function plan(
   { client, signal }: CommandContext,
   keys: HistoryCommandTarget,
-  { to, except, note }: RevertCommandOptions,
+  { to, all, except, note }: RevertCommandOptions,
 ): Promise<{ preview: RevertResult; warning?: string }> {
-  const request = { to: to.moment, except, note, dryRun: true, signal }
+  const request = { to: to.moment, all, except, note, dryRun: true, signal }
   try {
     return { preview: await client.revert(keys, request) }
   } catch (error) {
@@ -128,17 +120,13 @@ async function plan(
   }
 }
 
-const resultJson = (
-  { revision, to, keys, skipped, excluded, ...counts }: RevertResult,
-  outside: readonly string[],
-): object => ({
+const resultJson = ({ revision, to, keys, skipped, excluded, ...counts }: RevertResult): object => ({
   revision,
   to: momentJson(to),
   keys: keys.map(({ key, ...facts }) => ({ ...keyJson(key), ...facts })),
   skipped: skipped.map(keyJson),
   excluded: excluded.map(keyJson),
   ...counts,
-  ...(outside.length === 0 ? {} : { exceptOutsideRange: outside }),
 })
 
 const countOf = ({ length }: readonly unknown[]): string => `${length} ${length === 1 ? 'key' : 'keys'}`

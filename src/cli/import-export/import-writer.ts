@@ -79,7 +79,7 @@ export class ImportWriter {
     for (const entry of entries) {
       const item = this.#itemOf(entry)
       if (item === undefined) continue
-      // Preserve the input order for duplicate keys, so that the last entry wins.
+      // A transaction cannot write a key twice. The entries have the same value, but may differ in their TTL.
       if (this.#unfinished.has(item.name)) await this.finish()
       if (this.#batch.length > 0 && this.#batchBytes + item.bytes > BATCH.bytes) await this.#send()
       this.#unfinished.add(item.name)

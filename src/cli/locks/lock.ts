@@ -16,7 +16,7 @@ import {
   printable,
   displayBytes,
   warn,
-  warnOfMistake,
+  usageError,
   writeJson,
 } from '../shared/output.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
@@ -48,7 +48,7 @@ export const lock = (io: DataIo, name: string, words: readonly string[], options
     options,
     async (context) => {
       checkRunnable(words)
-      await warnIfLikeSubcommand(io, 'lock', name, words, options)
+      checkNotSubcommand('lock', name, words)
       const { ttl: ttlMs, wait: waitMs, owner } = options
       const { signal, onProblem } = context
       const held = await awaitAcquisition(
@@ -78,7 +78,7 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
     options,
     async (context) => {
       checkRunnable(words)
-      await warnIfLikeSubcommand(io, 'election', name, words, options)
+      checkNotSubcommand('election', name, words)
       const { ttl: ttlMs, wait: waitMs, owner, value = '' } = options
       const { signal, onProblem } = context
       const campaign = context.client.election(name).campaign(value, { ttlMs, waitMs, owner, signal, onProblem })
@@ -100,16 +100,11 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
 }
 
 /** Without a command to run, `quorate lock list` would hold the lock `list` until Ctrl-C. */
-async function warnIfLikeSubcommand(
-  io: DataIo,
-  what: HeldLock['what'],
-  name: string,
-  words: readonly string[],
-  options: LockCommandOptions,
-): Promise<void> {
+function checkNotSubcommand(what: HeldLock['what'], name: string, words: readonly string[]): void {
   if (words.length > 0 || !['list', 'ls', 'show', 'status', 'info', 'help'].includes(name)) return
-  const text = `${name} is not a subcommand, so this takes the ${what} named ${name}; GET /v1/locks lists those that are held`
-  await warnOfMistake(io, options, text)
+  throw usageError(
+    `${name} is not a subcommand; quorate locks lists the locks and elections. To hold the ${what} named ${name}, give a command after --`,
+  )
 }
 
 /** Reports an interrupted wait as not applied, because the waiter's entry is removed or expires. */

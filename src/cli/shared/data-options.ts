@@ -73,6 +73,7 @@ export interface GetCommandOptions extends KeyOptions, RangeCommandOptions {
 }
 
 export interface DelCommandOptions extends KeyOptions, RangeCommandOptions, NoteCommandOptions {
+  readonly all?: true
   readonly batches?: boolean
   readonly fence?: FenceOption
   readonly ifRevision?: number
@@ -194,9 +195,12 @@ export const ifExistsOption = (): Option => new Option('--if-exists', 'only if t
 
 export const withRangeOptions = (command: Command): Command =>
   command
-    .addOption(new Option('--prefix <TEXT>', "all keys with this prefix; '' means all keys").conflicts(['from', 'to']))
+    .addOption(new Option('--prefix <TEXT>', 'all keys with this prefix').conflicts(['from', 'to']))
     .option('--from <KEY>', 'the first key of a range')
     .option('--to <KEY>', 'the end of a range (exclusive)')
+
+/** A command that changes keys never takes an empty prefix for all of them. */
+export const allOption = (): Option => new Option('--all', 'every key of the store').conflicts(['prefix', 'from'])
 
 export const noteOption = (): Option => new Option('-m, --note <TEXT>', 'reason for the change, shown by quorate log')
 

@@ -1,54 +1,51 @@
-// Detects the parts of a command line that would be silently dropped: a flag that is taken for a value, a value that a
-// repeated flag replaces, and a flag without effect. Only typed flags count, never defaults or environment variables.
-// Existing scripts must keep working, so most of these cause only a warning.
+// Rejects the parts of a command line that would be dropped: a flag that is taken for a value, a value that a repeated
+// flag replaces, a flag without effect, and a misspelt variable. Defaults and variables never count as flags.
 import type { EventEmitter } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import type { Command, Option } from 'commander'
-import { monthsWarning } from '../../lib/duration.ts'
-import type { DataIo } from './data-io.ts'
-import { ignoredArguments, removalError } from './ignored-arguments.ts'
-import { warnOfMistake } from './output.ts'
-
-const warningsOfParsing = new WeakMap<Command, Set<string>>()
+import { NEVER_FATAL } from '../../server/config/settings.ts'
+import { misspellingOf } from '../../server/config/unknown-variables.ts'
+import { ignoredArgument, removalError } from './ignored-arguments.ts'
 
 /** Call it before `program` parses `argv`. */
-export function checkDroppedArguments(program: Command, argv: readonly string[], io: DataIo): void {
+export function checkDroppedArguments(program: Command, argv: readonly string[]): void {
   observe(program, argv)
-  program.hook('preAction', async (_, command) => {
-    const error = removalError(command)
-    if (error !== undefined) command.error(`error: ${error}`)
-    // The stderr of a node is its log, so `serve` reports the warnings itself.
+  program.hook('preAction', (_, command) => {
+    // The settings of a node have further sources, so `serve` checks them itself.
     if (command.name() === 'serve') return
-    for (const text of argumentWarnings(command)) await warnOfMistake(io, command.opts(), text)
+    const error = removalError(command) ?? ignoredArgument(command, command.opts()) ?? variableError(command)
+    if (error !== undefined) command.error(`error: ${error}`)
   })
 }
 
-/** `resolved` holds any options that have other sources than the command line. */
-export const argumentWarnings = (command: Command, resolved: object = {}): string[] => [
-  ...(warningsOfParsing.get(command) ?? []),
-  ...ignoredArguments(command, { ...command.opts(), ...resolved }),
-]
+/** With QUORATE_ENDPOINT instead of QUORATE_ENDPOINTS, a command would use the local cluster. */
+function variableError(command: Command): string | undefined {
+  for (const option of command.options) {
+    const isUnset = (command.getOptionValueSource(option.attributeName()) ?? 'default') === 'default'
+    const misspelt = isUnset && option.envVar !== undefined ? misspellingOf(option.envVar, process.env) : undefined
+    if (misspelt !== undefined)
+      return `${misspelt} is set, but has no effect; set ${option.envVar}, or pass ${option.long}`
+  }
+  return undefined
+}
 
 function observe(command: Command, argv: readonly string[]): void {
-  const warnings = new Set<string>()
-  warningsOfParsing.set(command, warnings)
   const previous = new Map<string, { readonly typed: string; readonly value: unknown }>()
   for (const option of command.options) {
     // Runs before the option's parser, whose error would be less clear. commander's types omit the method.
     const emitter = command as unknown as EventEmitter
     emitter.prependListener(`option:${option.name()}`, (text: unknown) => {
       if (typeof text === 'string' && text.startsWith('-') && isSeparate(command, option, text, argv))
-        checkValue(command, option, text, warnings)
+        checkValue(command, option, text)
     })
     command.on(`option:${option.name()}`, (text: unknown) => {
       const name = option.attributeName()
       const before = previous.get(name)
       const [typed, value]: [string, unknown] = [`${option.long}=${String(text)}`, command.getOptionValue(name)]
       // The values are not shown, because they may be secrets.
-      if (before !== undefined && before.typed !== typed && !retains(value, before.value))
-        warnings.add(`${option.long} was given more than once, and only its last value is used`)
-      const months = option.long === '--ttl' ? monthsWarning(String(text)) : undefined
-      if (months !== undefined) warnings.add(`--ttl ${months}`)
+      const isExempt = command.name() === 'serve' && NEVER_FATAL.has(option.name())
+      if (before !== undefined && before.typed !== typed && !retains(value, before.value) && !isExempt)
+        command.error(`error: ${option.long} was given more than once, but takes only one value`)
       previous.set(name, { typed, value })
     })
   }
@@ -70,13 +67,11 @@ function isSeparate({ options }: Command, option: Option, text: string, argv: re
 }
 
 /** With an unset variable, `--note $COMMIT --dry-run` would make --dry-run the note. */
-function checkValue(command: Command, { long }: Option, text: string, warnings: Set<string>): void {
+function checkValue(command: Command, { long }: Option, text: string): void {
   const [flag] = text.split('=')
   const remedy = `If that is the intended value, write ${long}=${flag}${flag === text ? '' : '=VALUE'}`
-  if (flag === '--help' || command.options.some((option) => option.long === flag))
-    command.error(`error: ${long} needs a value, but is followed by the flag ${flag}, so nothing was done. ${remedy}`)
   const isLike = (option: Option): boolean =>
-    option.short === text || option.long?.replaceAll('-', '') === text.replaceAll('-', '')
-  if (text === '--' || command.options.some(isLike))
-    warnings.add(`${text} was taken as the value of ${long}. ${remedy}`)
+    option.long === flag || option.short === text || option.long?.replaceAll('-', '') === text.replaceAll('-', '')
+  if (flag === '--help' || text === '--' || command.options.some(isLike))
+    command.error(`error: ${long} needs a value, but is followed by the flag ${flag}, so nothing was done. ${remedy}`)
 }

@@ -1,5 +1,5 @@
-// Lists the modes in which a command does not do what one of its flags asks for. A flag that is merely redundant, such
-// as --yes in a dry run, is not listed.
+// Lists the modes in which a command does not do what one of its flags asks for, where commander's `conflicts` cannot
+// express that. A flag that is merely redundant, such as --yes in a dry run, is not listed.
 import { existsSync, statSync } from 'node:fs'
 import type { Command } from 'commander'
 import { MAIN_STORE } from '../../api/stores.ts'
@@ -26,12 +26,6 @@ const isMain = ({ store = MAIN_STORE }: Values): boolean => store === MAIN_STORE
 
 /** If several modes ignore a flag, the first one is named. */
 const MODES: readonly CommandMode[] = [
-  {
-    commands: ['get'],
-    text: 'with --count',
-    isChosen: ({ count }, key) => count === true && key === undefined,
-    ignores: '--limit --keys-only --reverse --meta',
-  },
   { commands: ['get'], text: 'for a range; use --json', isChosen: (_, key) => key === undefined, ignores: '--meta' },
   { commands: ['del'], text: 'for a single KEY', isChosen: (_, key) => key !== undefined, ignores: '--batches' },
   {
@@ -62,7 +56,7 @@ const MODES: readonly CommandMode[] = [
     commands: ['elect'],
     text: 'with --observe',
     isChosen: ({ observe }) => observe === true,
-    ignores: '--value --ttl --wait --owner COMMAND',
+    ignores: 'COMMAND',
   },
   {
     commands: ['init', 'rescue'],
@@ -108,8 +102,8 @@ const MODES: readonly CommandMode[] = [
   },
 ]
 
-/** Returns one warning for each typed flag that has no effect. */
-export function ignoredArguments(command: Command, options: Values): string[] {
+/** Returns an error for the first typed flag that has no effect. */
+export function ignoredArgument(command: Command, options: Values): string | undefined {
   const typed = command.options
     .filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli')
     .filter((option) => option.negate === (options[option.attributeName()] === false))
@@ -120,14 +114,15 @@ export function ignoredArguments(command: Command, options: Values): string[] {
       ({ ignores, isChosen }) => ignores.split(' ').includes(flag) && isChosen(options, command.args[0]),
     )
     return mode === undefined ? [] : [`${flag} has no effect ${mode.text}`]
-  })
+  })[0]
 }
 
 /** Returns an error if --remove would ignore the named roles or grants, and remove the whole account or role. */
 export function removalError(command: Command): string | undefined {
   const options = command.opts()
   const [name = '', ...roles] = command.args
-  const hasParts = roles.length > 0 || hasAny(options, 'read', 'write', 'lock', 'cluster')
+  const hasParts =
+    roles.length > 0 || hasAny(options, 'read', 'write', 'lock', 'readAll', 'writeAll', 'lockAll', 'cluster')
   if (options['remove'] !== true || !hasParts) return undefined
   const [whole, part, rest] =
     command.name() === 'account'

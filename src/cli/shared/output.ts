@@ -200,10 +200,14 @@ export async function writeOrFail(io: DataIo, chunk: string | Uint8Array, what: 
     throw new CommandFailure('OUTPUT', EXIT.notApplied, `the output was closed before the ${what} was complete`)
 }
 
-/** Writes the value unmodified, followed by a newline on a terminal. */
+/** The control characters that could do more to a terminal than lay out text. */
+const TERMINAL_CONTROL = /(?!\r\n|[\t\n])\p{Cc}/gu
+
+/** A pipe gets the exact bytes. A terminal gets no control sequences, and a final newline. */
 export async function writeValue(io: DataIo, value: Uint8Array): Promise<void> {
-  await write(io.stdout, value)
-  if (io.stdout.isTTY === true) await write(io.stdout, '\n')
+  if (io.stdout.isTTY !== true) return void (await write(io.stdout, value))
+  const text = isUtf8(value) ? asBuffer(value).toString().replaceAll(TERMINAL_CONTROL, printable) : displayBytes(value)
+  await write(io.stdout, `${text}\n`)
 }
 
 /** Escapes control characters in untrusted text, such as keys and node names. */

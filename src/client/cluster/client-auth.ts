@@ -23,6 +23,8 @@ export interface PermissionChange {
   readonly mode?: AuthMode
   /** Roles by name. If a role already exists, all its permissions are replaced. */
   readonly roles?: Readonly<Record<string, Partial<Role> | null>>
+  /** Required if a grant has the empty prefix, and so covers every name. */
+  readonly all?: boolean | undefined
   /** Accounts by name. Removing an account revokes its tokens. */
   readonly accounts?: Readonly<Record<string, Account | null>>
   /** IDs of the tokens to revoke. */

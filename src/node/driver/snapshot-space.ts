@@ -1,5 +1,6 @@
 // Remembers that a snapshot did not fit on this node's disk. The leader offers the next one after an election timeout.
 // Accepting each would fill the disk again and again, and keep the link busy, so the node pauses between attempts.
+import { isOutOfSpace } from '../../lib/errors.ts'
 import { SNAPSHOT_SPARE_BYTES } from '../../api/limits.ts'
 import type { Prng } from '../../lib/prng.ts'
 import type { LogIndex, RaftNode } from '../../raft/index.ts'
@@ -58,7 +59,7 @@ export class SnapshotSpace {
       this.#failure = undefined
       return received
     } catch (error) {
-      if ((error as { readonly code?: unknown }).code !== 'ENOSPC') throw error
+      if (!isOutOfSpace(error)) throw error
       const reason = `the snapshot does not fit into the ${Math.floor(freeBytes / 1_048_576)} MiB of free disk space`
       // Stores that share a disk may fit one at a time. The random part keeps them from failing together again.
       const pauseMs = PAUSE_MS_MIN + prng.between(0, Math.ceil(4 * (clock.now() - startedAtMs)))

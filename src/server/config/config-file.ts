@@ -1,9 +1,9 @@
 // Reads the config file, a JSON object of settings.
 import { messageOf } from '../../lib/errors.ts'
-import { countMembers, scanJson } from '../../lib/json-members.ts'
+import { repeatedMembers } from '../../lib/json-members.ts'
 import { isEvidentPath, readSecretFileSync } from '../../secret-files.ts'
 import { readJsonFile } from './json-file.ts'
-import { SETTING_NAMES, type ConfigInput } from './settings.ts'
+import { NEVER_FATAL, type ConfigInput } from './settings.ts'
 import { pathOf } from './raw-values.ts'
 
 export interface ConfigFile {
@@ -12,7 +12,6 @@ export interface ConfigFile {
   readonly settings: Readonly<Record<string, unknown>>
   /** Why the file could not be read. */
   readonly problem?: string
-  readonly warnings: readonly string[]
 }
 
 /** Reads the file named by `--config` or QUORATE_CONFIG. Returns undefined if neither is set. */
@@ -22,7 +21,7 @@ export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefi
   if (typed === undefined || (flag === undefined && typed === '')) return undefined
   const path = pathOf(typed)
   const source = `${flag === undefined ? 'QUORATE_CONFIG' : '--config'}${isEvidentPath(path) ? `: ${path}` : ''}`
-  const invalid = (reason: string): ConfigFile => ({ path, settings: {}, problem: `${source} ${reason}`, warnings: [] })
+  const invalid = (reason: string): ConfigFile => ({ path, settings: {}, problem: `${source} ${reason}` })
   let file: ReturnType<typeof readJsonFile>
   try {
     file = readJsonFile(() => readSecretFileSync(path))
@@ -32,14 +31,8 @@ export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefi
   const { text, document } = file
   if (typeof document !== 'object' || document === null || Array.isArray(document))
     return invalid('must be a JSON object, such as {"name": "n1"}')
-  return { path, settings: document as Record<string, unknown>, warnings: duplicateWarnings(path, text, document) }
-}
-
-/** Warns about duplicate settings, because JSON.parse silently keeps the last one. */
-function duplicateWarnings(path: string, text: string, document: object): string[] {
-  if (scanJson(text).members === countMembers(document)) return []
-  const twice = SETTING_NAMES.filter((name) => text.split(new RegExp(`"${name}"\\s*:`)).length > 2)
-  return [
-    `${path} contains ${twice.map((name) => `"${name}"`).join(', ') || 'a setting'} more than once; the last value is used`,
-  ]
+  // JSON.parse silently keeps the last value.
+  const repeated = repeatedMembers(text).find((name) => !NEVER_FATAL.has(name))
+  if (repeated !== undefined) return invalid(`contains ${JSON.stringify(repeated)} more than once`)
+  return { path, settings: document as Record<string, unknown> }
 }

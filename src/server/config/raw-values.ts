@@ -24,17 +24,15 @@ const isLiteral = (raw: string): boolean => normalizedPath(raw) !== raw && exist
 
 export const pathOf = (raw: string): string => (isLiteral(raw) ? raw : normalizedPath(raw))
 
-/** A path that exists is used even so, because it may hold the node's data. */
-export const endsWithComment = (raw: string): boolean => COMMENT.test(raw) && !existsSync(pathOf(raw))
+/** Detects what a shell would have removed or expanded. The result completes a sentence about the value's source. */
+export function unprocessedText(raw: string): string | undefined {
+  const path = normalizedPath(raw)
+  if (COMMENT.test(path)) return 'must not end with a comment (in an env file, a comment needs its own line)'
+  return SHELL_SYNTAX.test(path) ? 'must be written in full (only a shell expands ~ and $)' : undefined
+}
 
 /** Returns a warning that completes a sentence starting with the path's source, or undefined for an ordinary path. */
-export function pathWarning(raw: string): string | undefined {
-  if (isLiteral(raw))
-    return `is taken literally, because ${JSON.stringify(raw)} exists. Rename it to ${JSON.stringify(normalizedPath(raw))}, the path that other programs would use`
-  const path = normalizedPath(raw)
-  if (COMMENT.test(path) && existsSync(path))
-    return `is ${JSON.stringify(path)}, which seems to include a comment; it is used because it exists`
-  return SHELL_SYNTAX.test(path)
-    ? `is ${JSON.stringify(path)}, but only a shell expands ~ and $; use the full path`
+export const pathWarning = (raw: string): string | undefined =>
+  isLiteral(raw) || (unprocessedText(raw) !== undefined && existsSync(pathOf(raw)))
+    ? `is taken literally, because ${JSON.stringify(pathOf(raw))} exists. Rename it, so that it lacks quotes, comments and shell syntax`
     : undefined
-}

@@ -1,6 +1,6 @@
 // Parses the sizes, durations and numbers in settings and flags. Units are case-insensitive. Unknown units and other
 // number formats are rejected, so that a typo is not read as a different number.
-import { parseDurationMs } from '../../lib/duration.ts'
+import { LIKE_MONTHS, parseDurationMs } from '../../lib/duration.ts'
 import type { SettingKind } from './settings.ts'
 
 /** Keyed by lowercase unit. */
@@ -26,6 +26,8 @@ export function parseSize(text: string): ParsedQuantity {
 /** Parses `300ms`, `5s`, `10m`, `1h` or `7d` into milliseconds. The unit is required, except for `0`. */
 export function parseDuration(text: string): ParsedQuantity {
   if (text === '0') return { value: 0 }
+  if (LIKE_MONTHS.test(text))
+    return { problem: 'must have the unit m for minutes, or d for days (M could mean months)' }
   return durationOr(parseDurationMs(text), 'must be a time with its unit, such as 300ms, 5s, 10m, 1h or 7d')
 }
 

@@ -2,7 +2,7 @@
 // the background, and a few spares are kept. Recovery identifies a file by its first frame rather than its name, so the
 // first sector of a spare is durably zeroed before reuse.
 import { asError } from '../../lib/errors.ts'
-import { createZeroFilled, type FileHandle, type FileSystem } from '../file-system.ts'
+import { createFilled, type FileHandle, type FileSystem } from '../file-system.ts'
 import { SECTOR_BYTES, type Epoch } from './frame.ts'
 
 /** A segment in use. */
@@ -155,7 +155,7 @@ export class SegmentFiles {
   }
 
   async #create(path: string, sizeBytes: number): Promise<ReadyFile> {
-    await createZeroFilled(this.#fileSystem, path, sizeBytes)
+    await createFilled(this.#fileSystem, path, sizeBytes)
     return this.#openReady(path)
   }
 

@@ -4,7 +4,7 @@
 import { crc32 } from '../../lib/checksum.ts'
 import type { NodeId, Term } from '../../raft/index.ts'
 import { CorruptionError, DataDirectoryError } from '../errors.ts'
-import { createZeroFilled, directoryOf, readWholeFile, type FileHandle, type FileSystem } from '../file-system.ts'
+import { createFilled, directoryOf, readWholeFile, type FileHandle, type FileSystem } from '../file-system.ts'
 
 /** "QVOT" as it appears in a hex dump. */
 const MAGIC = 0x544f5651
@@ -46,7 +46,7 @@ export class VoteFile {
   static async open(fileSystem: FileSystem, path: string): Promise<VoteFile> {
     let bytes = await readWholeFile(fileSystem, path)
     if (bytes === undefined) {
-      await createZeroFilled(fileSystem, path, FILE_BYTES)
+      await createFilled(fileSystem, path, FILE_BYTES)
       bytes = Buffer.alloc(FILE_BYTES)
     }
     await fileSystem.syncDirectory(directoryOf(path))

@@ -116,6 +116,7 @@ export interface FolderRevert {
 export async function revertFolder({ prefix, to, seen, except, note, batches }: FolderRevert): Promise<number> {
   const body = {
     prefix64: toBase64url(prefix),
+    all: prefix === '' || undefined,
     to: `r${to}`,
     ifRevision: seen,
     batches,

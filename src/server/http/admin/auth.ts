@@ -199,6 +199,12 @@ function changesIn(document: JsonObjectReader): readonly AuthChange[] {
     ...roles.filter(isRemoved).map(([name]): AuthChange => ({ kind: 'role', name, role: null })),
     ...[...new Set<string>(revoked)].map((id): AuthChange => ({ kind: 'token', id, token: null })),
   ]
+  const grants = changes.flatMap((change) => (change.kind === 'role' ? (change.role?.grants ?? []) : []))
+  if (!document.flag('all') && grants.some(({ prefix }) => prefix === ''))
+    throw new QuorateError(
+      'BAD_REQUEST',
+      'A grant with the empty prefix covers every name. If that is intended, set all to true beside roles.',
+    )
   if (mode !== undefined) changes.push({ kind: 'mode', mode: checkMode(mode) })
   if (changes.length === 0)
     throw new QuorateError('BAD_REQUEST', 'Nothing to change: specify mode, roles, accounts or revoke.')

@@ -11,6 +11,7 @@ import { documentBytes } from '../../budget/sizes.ts'
 import { endpoint } from '../endpoint.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
 import * as param from '../parsing/parameters.ts'
+import { checkChangedRange } from '../parsing/range-parameters.ts'
 import { readOptions } from '../parsing/read-options.ts'
 import { changeMetadataIn } from '../parsing/change-metadata.ts'
 import { keyField } from '../responses/entry-json.ts'
@@ -87,7 +88,7 @@ const writeDocument = ({ key, type, isPrecedenceOnly }: PlannedWrite): object =>
   Object.assign(keyField(key), { type }, isPrecedenceOnly ? { precedenceOnly: true } : {})
 
 function requestOf(document: JsonObjectReader): RevertRequest {
-  const range = rangeIn(document)
+  const range = checkChangedRange(rangeIn(document), document.flag('all'))
   const to = document.text('to', 64)
   if (to === undefined)
     throw document.error('is required: specify the time or revision to revert to, such as "2h" or "r812"', 'to')

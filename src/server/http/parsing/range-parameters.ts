@@ -2,7 +2,7 @@
 import type { KeyRange } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { ALL_KEYS, rangeOfPrefix } from '../../../api/ranges.ts'
+import { ALL_KEYS, coversAllKeys, rangeOfPrefix } from '../../../api/ranges.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import { bytesParameter, type QueryParameters } from './query.ts'
 
@@ -39,3 +39,9 @@ export function rangeParameters(parameters: QueryParameters): NamedRange | undef
 }
 
 export const EVERYTHING: NamedRange = { range: ALL_KEYS, prefix: '' }
+
+/** Checks a range whose keys will be deleted or overwritten. An empty prefix is often a variable that was not set. */
+export function checkChangedRange(range: KeyRange, all: boolean): KeyRange {
+  if (all || !coversAllKeys(range)) return range
+  throw invalid('The range covers every key. If that is intended, also set all to true.')
+}

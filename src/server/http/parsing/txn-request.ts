@@ -18,7 +18,7 @@ import { fromBase64url, type KeyString } from '../../../lib/bytes.ts'
 import * as field from './json-fields.ts'
 import { LEASE_ID_FORM, isLeaseId } from '../../../lib/identifiers.ts'
 import { JsonObjectReader } from './json-object.ts'
-import { rangeOf } from './range-parameters.ts'
+import { checkChangedRange, EVERYTHING, rangeOf, type NamedRange } from './range-parameters.ts'
 
 const NUMBER = { type: 'integer', minimum: 0, description: '0 for a missing key' }
 /** The schema of the operand for each property that can be compared. */
@@ -53,7 +53,7 @@ interface Target {
 }
 
 /** Parses the key or range that a comparison or operation applies to. */
-function targetOf(document: JsonObjectReader): Target {
+function targetOf(document: JsonObjectReader, byDefault?: NamedRange): Target {
   const key = document.keyBytes('key')
   const bounds = { prefix: document.keyBytes('prefix'), from: document.keyBytes('from'), to: document.keyBytes('to') }
   let named
@@ -65,6 +65,7 @@ function targetOf(document: JsonObjectReader): Target {
   if (key !== undefined && named !== undefined) throw document.error('can have a key or a range, not both')
   if (key === '') throw document.error('must not be empty', 'key')
   if (key !== undefined) return { range: rangeOfKey(key), key }
+  named ??= byDefault
   if (named === undefined) throw document.error('must have a key or a range')
   return { range: named.range, key: undefined }
 }
@@ -72,7 +73,13 @@ function targetOf(document: JsonObjectReader): Target {
 const TARGET: field.RequestField<Target> = {
   properties: () =>
     Object.fromEntries(['key', 'prefix', 'from', 'to'].flatMap((name) => Object.entries(field.bytesProperties(name)))),
-  read: targetOf,
+  read: (document) => targetOf(document),
+}
+
+/** With `all`, a deletion needs no range. */
+const DELETED: field.RequestField<Target> = {
+  ...TARGET,
+  read: (document) => targetOf(document, document.flag('all') ? EVERYTHING : undefined),
 }
 
 // ------------------------------------------------------------------------------------------------------------ compares
@@ -182,11 +189,14 @@ const STEPS: Readonly<Record<StepName, JsonStep>> = {
     value,
     condition: NO_CONDITION,
   })),
-  delete: step({ target: TARGET, prev: field.flag }, ({ target: { key, range }, prev }, document) => {
-    if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: prev }
-    if (prev) throw document.error('is supported only when deleting a single key', 'prev')
-    return { op: 'delete-range', range }
-  }),
+  delete: step(
+    { target: DELETED, all: field.flag, prev: field.flag },
+    ({ target: { key, range }, all, prev }, document) => {
+      if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: prev }
+      if (prev) throw document.error('is supported only when deleting a single key', 'prev')
+      return { op: 'delete-range', range: checkChangedRange(range, all) }
+    },
+  ),
   get: step(
     {
       target: TARGET,

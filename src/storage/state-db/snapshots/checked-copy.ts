@@ -1,14 +1,14 @@
 // Checks that a copy of a state's files has everything that was written. The state reads its latest batches from
 // memory, so only a copy shows that their files are damaged.
-import { messageOf } from '../../../lib/errors.ts'
+import { isOutOfSpace, messageOf } from '../../../lib/errors.ts'
 import type { EngineLimiter } from '../disk/engine-limiter.ts'
 import type { Engine } from '../disk/engine.ts'
 import { readTrustedMeta, recoverWrites } from '../disk/stored-state.ts'
 import { StateCorruptionError } from '../format/errors.ts'
 import type { CopiedState } from './snapshot-source.ts'
 
-/** A lack of space, descriptors, memory or permissions. LevelDB reports all of these with the last two codes. */
-const NOT_DAMAGE = /^(?:ENOSPC|EDQUOT|EMFILE|ENFILE|ENOMEM|EACCES|EPERM|EROFS|UNREADABLE|LEVEL_IO_ERROR)$/
+/** A lack of descriptors, memory or permissions. LevelDB reports all of these with the last two codes. */
+const NOT_DAMAGE = /^(?:EMFILE|ENFILE|ENOMEM|EACCES|EPERM|EROFS|UNREADABLE|LEVEL_IO_ERROR)$/
 
 /** Unlike after a corruption, the state still works. */
 export class DamagedCopyError extends Error {
@@ -39,7 +39,7 @@ export async function checkedCopy(makeCopy: () => Promise<CopiedState>, original
     return copy
   } catch (error) {
     await copy?.dispose()
-    if (NOT_DAMAGE.test((error as NodeJS.ErrnoException).code ?? '')) throw error
+    if (isOutOfSpace(error) || NOT_DAMAGE.test((error as NodeJS.ErrnoException).code ?? '')) throw error
     const detail = error instanceof StateCorruptionError ? error.detail : messageOf(error)
     throw new DamagedCopyError(`the state cannot be copied, because its files are damaged (${detail})`)
   }

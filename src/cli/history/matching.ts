@@ -1,0 +1,53 @@
+// Detects a key or prefix that matches nothing. That is usually a typo, or a prefix without its final slash.
+import { ClientError, type Moment } from '../../client/index.ts'
+import { displayBytes, usageError } from '../shared/output.ts'
+import type { CommandContext } from '../shared/run-command.ts'
+import { prefixBelow, type HistoryCommandTarget } from './history-target.ts'
+
+/** Whether a key of the target exists, or has changed after `since`. Undefined if that cannot be known. */
+export async function isKnown(
+  { client, signal }: CommandContext,
+  target: HistoryCommandTarget,
+  since?: Moment,
+): Promise<boolean | undefined> {
+  try {
+    const current =
+      'key' in target
+        ? await client.get(target.key, { signal })
+        : (await client.page({ ...target, limit: 1, keysOnly: true, signal })).entries[0]
+    return current !== undefined || (await client.history(target, { since, limit: 1, signal }).next()).done !== true
+  } catch (error) {
+    // The command itself may not need to read this.
+    if (error instanceof ClientError && error.code === 'PERMISSION_DENIED') return undefined
+    throw error
+  }
+}
+
+/** Throws if the target is taken for a key, although only keys below it are known. */
+export async function checkSlash(
+  context: CommandContext,
+  target: HistoryCommandTarget,
+  since: Moment,
+  flag = '',
+): Promise<void> {
+  if (!('key' in target)) return
+  const { key } = target
+  const prefix = prefixBelow(typeof key === 'string' ? key.replace(/\/?\*+$/, '') : key)
+  if ((await isKnown(context, target, since)) !== false || (await isKnown(context, { prefix }, since)) !== true) return
+  throw usageError(
+    `${flag}${displayBytes(key)} names one key, which does not exist; for the keys below it, write the prefix ${displayBytes(prefix)}`,
+  )
+}
+
+/** Throws if the target matches no key that exists, or that has existed since then. */
+export async function checkMatches(
+  context: CommandContext,
+  target: HistoryCommandTarget,
+  since: Moment,
+  flag = '',
+): Promise<void> {
+  if ((await isKnown(context, target, since)) !== false) return
+  await checkSlash(context, target, since, flag)
+  const name = displayBytes('key' in target ? target.key : target.prefix)
+  throw usageError(`${flag}${name} matches no key, neither now nor since that point in time; check its spelling`)
+}
