@@ -5,7 +5,9 @@ import { join } from 'node:path'
 import { CommanderError } from 'commander'
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest'
 import { buildProgram } from '../../src/cli/main.ts'
-import { argumentWarnings, checkDroppedArguments } from '../../src/cli/shared/dropped-arguments.ts'
+import { checkDroppedArguments } from '../../src/cli/shared/dropped-arguments.ts'
+import { ignoredArgument } from '../../src/cli/shared/ignored-arguments.ts'
+import { NEVER_FATAL } from '../../src/server/config/settings.ts'
 import { checkHelpFlags } from '../../src/cli/shared/help-flags.ts'
 import { COMMANDS } from './command-table.ts'
 import { callsWith } from './exit-code-cases.ts'
@@ -31,12 +33,13 @@ async function parse(line) {
     command.configureOutput({ writeErr: write })
     if (command.commands.length > 0) continue
     command.action(() => {
+      const ignored = command.name() === 'serve' ? ignoredArgument(command, command.opts()) : undefined
+      if (ignored !== undefined) command.error(`error: ${ignored}`)
       result.options = command.opts()
-      if (command.name() === 'serve') for (const text of argumentWarnings(command)) write(`warning: ${text}\n`)
     })
   }
   checkHelpFlags(program, argv)
-  checkDroppedArguments(program, argv, io)
+  checkDroppedArguments(program, argv)
   await program.parseAsync(argv, { from: 'user' }).catch((error) => {
     if (!(error instanceof CommanderError)) throw error
   })
@@ -92,15 +95,16 @@ describe.each(WITH_VALUES)('$words', ({ words, command }) => {
     }
   })
 
-  it('keeps both values of a repeated flag, or warns once', async () => {
+  it('keeps both values of a repeated flag, or rejects the second', async () => {
     for (const option of valued) {
       const [first, second] = valuesOf(option)
       const twice = (last) => parse([...callWithout(option), option.long, first, `${option.long}=${last}`])
       const { options, stderr } = await twice(second)
-      expect(options, stderr).toBeDefined()
-      const value = options[option.attributeName()]
-      const keepsBoth = Array.isArray(value) && value.length === 2
-      expect(stderr.split(`${option.long} was given more than once`), option.long).toHaveLength(keepsBoth ? 1 : 2)
+      const isRejected = stderr.includes(`${option.long} was given more than once`)
+      const isCollected = (option.variadic || option.parseArg?.(second, option.parseArg(first))?.length === 2) ?? false
+      const isExempt = words[0] === 'serve' && NEVER_FATAL.has(option.name())
+      expect(isRejected || isCollected || isExempt, `${option.long}: ${stderr}`).toBe(true)
+      if (isRejected) expect([options, isExempt]).toEqual([undefined, false])
       expect((await twice(first)).stderr).not.toContain('more than once')
     }
   })
@@ -108,6 +112,14 @@ describe.each(WITH_VALUES)('$words', ({ words, command }) => {
 
 it.each([
   ['revert a/ --to r1 -ym --dry-run', 'followed by the flag --dry-run'],
+  ['revert a/ --to r1 --note -y', 'followed by the flag -y'],
+  ['lock a --owner -- true', 'followed by the flag --,'],
+  ['import a --note --dryrun', 'followed by the flag --dryrun'],
+  ['auth token shop --ttl 6M', 'M could mean months'],
+  ['lease grant 6M', 'M could mean months'],
+  ['revert a/ --to 6M', "argument '6M' is invalid"],
+  ['del --all --prefix a', 'cannot be used with'],
+  ['auth role web --read-all --remove', 'those to keep'],
   ['del a -m --help', 'followed by the flag --help'],
   ['backup a --key-file --all-stores', 'followed by the flag --all-stores'],
   ['auth account shop writer --remove --store orders', 'quorate auth account shop ROLE... --store orders'],
@@ -140,25 +152,28 @@ it.each([
   `${RESTORE} DATA --key-file=a`,
   'serve --backup-keep=1d',
   'serve --backup-to a --backup-region=a',
-])('warns once that the last word has no effect: %s', async (line) => {
+])('rejects the last word, which has no effect: %s', async (line) => {
   const [flag] = line.split(' ').at(-1).split('=')
   const { options, stderr } = await parse(line)
-  expect(options).toBeDefined()
-  expect(stderr).toMatch(new RegExp(`^warning: ${flag} has no effect .*\n$`))
+  expect(options).toBeUndefined()
+  expect(stderr).toMatch(new RegExp(`^error: (${flag} has no effect|(?=.*'${flag}[' ]).*cannot be used with)`))
 })
 
-it.each(['revert a/ --json --to r1 --note -y', 'lock a --json --owner -- true', 'import a --json --note --dryrun'])(
-  'warns in JSON: %s',
-  async (line) => {
-    expect(JSON.parse((await parse(line)).stderr).warning).toContain('was taken as the value')
-  },
-)
-
-it('warns that a TTL of 6M means minutes', async () => {
-  expect((await parse('auth token shop --ttl 6M')).stderr).toContain('--ttl is 6M, which means minutes')
+it.each([
+  ['QUORATE_ENDPOINT', 'QUORATE_ENDPOINTS', '--endpoints=a:1'],
+  ['QUORATE_URL', 'QUORATE_ENDPOINTS', '--endpoints=a:1'],
+  ['QUORATE_STORES', 'QUORATE_STORE', '--store=orders'],
+  ['QUORATE_CA', 'QUORATE_CA_FILE', '--ca=ca.pem'],
+])('rejects %s instead of %s, unless the command has %s', async (variable, meant, flag) => {
+  vi.stubEnv(variable, 'value')
+  const stderr = expect.stringContaining(`${variable} is set, but has no effect; set ${meant}, or pass`)
+  expect(await parse('del a')).toEqual({ options: undefined, stderr })
+  expect((await parse(`del a ${flag}`)).stderr).toBe('')
+  vi.stubEnv(variable, '')
+  expect((await parse('del a')).stderr).toBe('')
 })
 
-it('never warns about correct use, defaults or variables', async () => {
+it('accepts correct use, defaults or variables', async () => {
   vi.stubEnv('QUORATE_STORE', 'other').stubEnv('QUORATE_CA_FILE', 'ca.pem').stubEnv('ETCDCTL_USER', 'root')
   for (const line of [
     ...callsWith((name) => name).flatMap(([words, exitCode]) => (exitCode === 0 ? [words] : [])),

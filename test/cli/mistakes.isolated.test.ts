@@ -1,6 +1,6 @@
 // Runs commands with ordinary mistakes against a real node.
 import { randomBytes } from 'node:crypto'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
@@ -27,6 +27,8 @@ let node
 
 beforeAll(async () => {
   process.chdir(directory)
+  // An earlier release has taken this URL for a directory.
+  mkdirSync('nfs://backups', { recursive: true })
   node = await startNode(
     configWith({ 'backup-to': 'nfs://backups', 'found-empty': 'yes' }).config,
     pino({ level: 'silent' }),
@@ -47,10 +49,10 @@ async function quorate(line, options) {
 
 const ends = (exitCode, text) => ({ exitCode, stderr: expect.stringMatching(text) })
 
-it('txn warns about a repeated field, but not about text that resembles one', async () => {
+it('txn rejects a repeated field, but not text that resembles one', async () => {
   const put = (fields) => quorate('txn', { stdin: `{"then":[{"put":{"key":"t",${fields}}},{"get":{"key":"t"}}]}` })
-  expect(await put(String.raw`"value":"1","\u0076alue":"2"`)).toMatchObject(ends(0, /^warning: the field "value".*\n$/))
-  expect((await quorate('get t')).stdout).toBe('2')
+  expect(await put(String.raw`"value":"1","\u0076alue":"2"`)).toMatchObject(ends(2, /the field "value" is repeated/))
+  expect((await quorate('get t')).exitCode).toBe(3)
   expect(await put(String.raw`"value":"\"key\":}\\"`)).toMatchObject(ends(0, /^$/))
 })
 
@@ -61,7 +63,7 @@ describe('a revert', () => {
       await quorate(`put ${key} 1`)
     const { revision } = JSON.parse((await quorate('del app/was --json')).stdout)
     for (const line of ['del gone/a', 'put app/counters/a 2']) await quorate(line)
-    flags = `--to r${revision - 1} --dry-run --json`
+    flags = `--to r${revision - 1} --dry-run`
   })
 
   it.each([
@@ -70,45 +72,134 @@ describe('a revert', () => {
     ['gone', 'gone/'],
     ['app/ --except app/port app/counters', 'app/counters/'],
   ])('of %s suggests the prefix %s', async (words, prefix) => {
-    const { exitCode, stderr } = await quorate(`revert ${words} ${flags}`)
-    expect([exitCode, JSON.parse(stderr).warning]).toEqual([0, expect.stringMatching(`the prefix ${prefix}$`)])
+    expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(2, `the prefix ${prefix}\n`))
   })
 
   it('diff gives the same advice', async () => {
-    expect(await quorate('diff app --since r1')).toMatchObject(ends(0, /^warning: .* the prefix app\/\n/))
+    expect(await quorate('diff app --since r1')).toMatchObject(ends(2, /the prefix app\/\n/))
     for (const name of ['app/both', 'never'])
       expect(await quorate(`diff ${name} --since r1`)).toMatchObject(ends(0, /^since/))
   })
 
-  it.each(['app/both', 'app/was', 'never', 'app/ --except app/counters/ app/both app/was app/never'])(
-    'of %s does not warn',
-    async (words) => expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(0, /^$/)),
+  it.each([
+    ['never', 'never matches no key'],
+    ['never/', 'never/ matches no key'],
+    ['app/ --except app/countrs/', '--except app/countrs/ matches no key'],
+    ['app/ --except counters/', 'is outside the reverted keys'],
+    ['app/ --except=', 'is outside the reverted keys'],
+    ['--prefix=', 'pass --all'],
+  ])('of %s is rejected', async (words, text) => {
+    expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(2, text))
+  })
+
+  it.each(['app/both', 'app/was', 'gone/', '--all', 'app/ --except app/counters/ app/both app/was'])(
+    'of %s is accepted',
+    async (words) => expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(0, /^reverting/)),
   )
 })
 
-it.each(['backup-keep', 'history-age'])('--%s 6M warns that it means minutes', (name) => {
-  expect(configWith({ [name]: '6M' }).warnings).toEqual([
-    `--${name} is 6M, which means minutes, not months; write 6m or 180d`,
-  ])
-  for (const value of ['6m', '6MIN', '1H30M'])
-    expect(configWith({ [name]: value, 'store-wait': '1M' }).warnings).toEqual([])
+it.each(['backup-keep', 'history-age'])('--%s needs a unit that cannot mean months', (name) => {
+  expect(() => configWith({ [name]: '6M' })).toThrow('M could mean months')
+  writeFileSync('bare.json', JSON.stringify({ [name]: 30 }))
+  expect(() => configWith({ config: 'bare.json' })).toThrow('must be a time with its unit')
+  for (const value of ['6m', '6MIN', '1H30M']) expect(configWith({ [name]: value }).warnings).toEqual([])
 })
 
-it('the confirmation of a role names each grant that covers every key', async () => {
-  expect(await quorate('auth role web --read a/ --write=')).toEqual({
-    stdout: 'web set; --write covers every key\n',
-    stderr: '',
-    exitCode: 0,
+describe('an empty variable never means every key', () => {
+  const send = (method, path, body) => fetch(`http://${process.env.QUORATE_ENDPOINTS}${path}`, { method, body })
+  const remove = (fields) => ['POST', '/v1/txn', `{"if":[{"key":"none","version":1}],"then":[{"delete":{${fields}}}]}`]
+  const grant = '"roles":{"wide":{"grants":[{"prefix":"","allow":["read"]}]}}'
+
+  it.each(['del --prefix=', 'del --from=', 'del --from= --to m', 'del --from a --to=', 'del --from AA --key64'])(
+    'in %s',
+    async (line) => expect(await quorate(line)).toMatchObject(ends(2, /pass --all/)),
+  )
+
+  it.each([
+    ['DELETE', '/v1/kv?prefix='],
+    ['DELETE', '/v1/kv?from=%00&all=false'],
+    remove('"prefix":""'),
+    ['POST', '/v1/revert', '{"prefix":"","to":"r1"}'],
+    ['POST', '/v1/auth', `{${grant}}`],
+  ])('in %s %s %s', async (...request) => {
+    const response = await send(...request)
+    expect([response.status, (await response.json()).detail]).toEqual([400, expect.stringContaining('set all to true')])
+  })
+
+  it.each([
+    remove('"prefix":"","all":true'),
+    remove('"all":true'),
+    ['POST', '/v1/auth', `{${grant},"all":true}`],
+  ])('unless it has all, as in %s %s %s', async (...request) => expect((await send(...request)).status).toBe(200))
+
+  it('in a role', async () => {
+    expect(await quorate('auth role web --read a/ --write=')).toMatchObject(ends(2, /pass --write-all/))
+    expect(await quorate('auth role web --read a/*')).toMatchObject(ends(2, /omit the \*/))
+    expect(await quorate('auth role web --read a/ --write-all')).toMatchObject({ stdout: 'web set\n', exitCode: 0 })
+    expect(await quorate('auth role web --read a/')).toMatchObject(ends(0, /auth role web --read a\/ --write-all/))
   })
 })
 
-const held = async () => (await (await fetch(`http://${process.env.QUORATE_ENDPOINTS}/v1/locks`)).json()).locks
+it('purge rejects a prefix or a typo, unless it is forced', async () => {
+  await quorate('put secrets/db 1')
+  for (const key of ['secrets/', 'secrets/bd']) expect(await quorate(`purge ${key}`)).toMatchObject(ends(2, /--force/))
+  expect((await quorate('purge secrets/bd --force')).exitCode).toBe(0)
+})
 
-it('lock list says that it takes a lock, which can be found and released as the manual says', async () => {
-  const holding = quorate('lock list --ttl 3s')
-  await expect.poll(held).toHaveLength(1)
-  await quorate(`lease revoke ${(await held())[0].holder.lease}`)
-  expect(await holding).toMatchObject(ends(1, /^warning: list is not a subcommand.*was lost/s))
+it('member remove rejects a name that is not a member', async () => {
+  expect(await quorate('member remove n9')).toMatchObject(ends(2, /no member named n9; nothing was removed/))
+})
+
+it('get sends no control sequence to a terminal, and the exact bytes to a pipe', async () => {
+  const value = '\u001b]0;title\u0007\u009b2J\rover\r\n\té👩‍💻'
+  await quorate('put escapes -', { stdin: value })
+  await quorate('put binary -', { stdin: Buffer.of(0x9b, 0xff) })
+  expect((await quorate('get escapes')).stdout).toBe(value)
+  expect((await quorate('get escapes', { isTTY: true })).stdout).toBe('\\x1b]0;title\\x07\\x9b2J\\x0dover\r\n\té👩‍💻\n')
+  expect((await quorate('get binary', { isTTY: true })).stdout).toBe('base64url:m_8\n')
+})
+
+describe('import', () => {
+  const importOf = (text, flags = '') => {
+    writeFileSync('input', text)
+    return quorate(`import input --dry-run ${flags}`.trim())
+  }
+
+  it.each([
+    ['draft', 'live/', /double slash/],
+    ['draft/', 'live', /lose that slash/],
+    ['draft/', 'café', /lose that slash/],
+  ])('rejects the renaming of %s to %s', async (from, to, text) => {
+    expect(await importOf('{"draft/a":"1"}', `--from-prefix=${from} --to-prefix=${to}`)).toMatchObject(ends(2, text))
+  })
+
+  it.each([
+    ['', 'live/'],
+    ['draft/', ''],
+    ['draft/', 'live:'],
+    ['draft', 'live'],
+  ])('accepts the renaming of "%s" to "%s"', async (from, to) => {
+    expect(await importOf('{"draft/a":"1"}', `--from-prefix=${from} --to-prefix=${to}`)).toMatchObject(ends(0, /^$/))
+  })
+
+  it.each([
+    ['{"header":{"title":"Shop"}}', /"header" must be .* --nested/],
+    ['{"header":{"revision":3},"language":"en"}', /--nested/],
+    ['{"language":"en","kvs":[]}', /--nested/],
+    ['{\n  "cert": "A",\n  "key": "B"\n}', /member named "key".*--nested/],
+    ['{"key":"a","value":"1"}\n{"key":"b","value":"1"}\n{"key":"a","value":"2"}', /key a .* different values/],
+    ['[{"key":"a","value":"1"},{"key64":"YQ","value":"2"}]', /key a .* different values/],
+  ])('names the cause for %j', async (text, cause) => expect(await importOf(text)).toMatchObject(ends(2, cause)))
+
+  it('accepts an empty export of etcd, equal duplicates, and different ones that it skips', async () => {
+    expect((await importOf('{"header":{"cluster_id":1,"revision":"2"}}')).stdout).toMatch(/^0 keys/)
+    const entries = ['in/a 1', 'out 1', 'in/a 1', 'out 2'].map((text) => text.replace(/(.+) (.)/, '{"key":"$1","value":"$2"}'))
+    expect(await importOf(entries.join('\n'), '--prefix in/')).toMatchObject(ends(0, /^$/))
+  })
+})
+
+it('lock list is not taken for a lock, unless a command follows', async () => {
+  expect(await quorate('lock list')).toMatchObject(ends(2, /list is not a subcommand; quorate locks/))
   expect(await quorate('lock list -- true')).toMatchObject(ends(0, /^$/))
 })
 
@@ -123,8 +214,8 @@ describe('backup', () => {
     expect(await quorate('backup ./ada@nas:today')).toMatchObject(ends(0, /^$/))
   })
 
-  it('a node with such a URL starts, but warns', () => {
-    expect(configWith({ 'backup-to': 'gs://b' }).warnings).toEqual([expect.stringContaining('local directory')])
+  it('a node rejects such a URL, unless that directory exists', () => {
+    expect(() => configWith({ 'backup-to': 'gs://b' })).toThrow('no other URL is supported')
     for (const to of ['s3://b', 'C:/b', './gs://b']) expect(configWith({ 'backup-to': to }).warnings).toEqual([])
   })
 
@@ -197,7 +288,6 @@ describe('if the output fails', () => {
 
   it('the exit code is right even without stderr', async () => {
     expect((await quorate('add once', { stdout: full, stderr: full })).exitCode).toBe(6)
-    expect(await quorate('add once -m a -m b', { stderr: full })).toMatchObject({ exitCode: 0, stdout: '2\n' })
   })
 
   it('a pruning import still prints its undo', async () => {

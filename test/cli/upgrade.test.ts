@@ -1,6 +1,5 @@
 // Tests the output and exit codes of `quorate upgrade` for various mixes of members.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { json, problem, ScriptedCluster, type Step } from '../support/scripted-node.ts'
 import { run, type Run } from './data-harness.ts'
 
@@ -37,8 +36,8 @@ const statusOf = (clusterVersion: number, members: readonly Member[]): Step =>
   })
 
 /** The node has no route for stores. */
-const answerWith = (clusterVersion: number, members: readonly Member[], ...earlier: Step[]): void =>
-  cluster.script(...earlier, statusOf(clusterVersion, members), problem('NOT_FOUND'))
+const answerWith = (clusterVersion: number, members: readonly Member[]): void =>
+  cluster.script(statusOf(clusterVersion, members), problem('NOT_FOUND'))
 
 const upgrade = (...args: string[]): Promise<Run> => run(['upgrade', ...args, '--endpoints', cluster.endpoints[0]!])
 
@@ -136,58 +135,36 @@ describe('upgrade status', () => {
 })
 
 describe('upgrade finish', () => {
+  const finish = (members, result, ...flags) => {
+    cluster.script(statusOf(2, members), result, problem('NOT_FOUND'))
+    return upgrade('finish', '--timeout', '5s', ...flags)
+  }
+  const FINISHED = json(200, { clusterVersion: 2 })
+
   test('prints the new cluster version, and accepts --without names separated by spaces or commas', async () => {
-    answerWith(2, [NEW, NEW], json(200, { clusterVersion: 2 }))
-    const plain = await upgrade('finish')
+    const plain = await finish([NEW, NEW], FINISHED)
     expect(plain).toMatchObject({ exitCode: 0, stderr: '' })
     expect(plain.stdout.toString()).toBe('the upgrade is finished: cluster version 2\n')
-    answerWith(2, [NEW, NEW], json(200, { clusterVersion: 2 }))
-    expect((await upgrade('finish', '--without', 'n4', 'n5,n6', '--json')).stdout.toString()).toBe(
-      '{"clusterVersion":2}\n',
-    )
-    expect(cluster.requests[0]!.body.toString()).toBe('{"without":["n4","n5","n6"]}')
+    const { stdout } = await finish([NEW, AWAY, OLD, AWAY], FINISHED, '--without', 'n2', 'n3,n4', '--json')
+    expect(stdout.toString()).toBe('{"clusterVersion":2}\n')
+    expect(cluster.requests[1].body.toString()).toBe('{"without":["n2","n3","n4"]}')
   })
 
-  test.each([8, CLUSTER_VERSION_MAX])('warns if the releases differ at cluster version %i', async (clusterVersion) => {
-    const finish = (...flags: string[]) => {
-      answerWith(clusterVersion, [TEN, TEN, NINE], json(200, { clusterVersion }))
-      return upgrade('finish', ...flags)
-    }
-    const plain = await finish()
-    expect(plain).toMatchObject({
-      exitCode: 0,
-      stderr: expect.stringMatching(/^warning: .*may be incomplete.*n3 runs 0.9.0/),
-    })
-    expect(plain.stdout.toString()).toBe(`cluster version ${clusterVersion}\n`)
-    const { stdout, stderr, exitCode } = await finish('--json')
-    expect([exitCode, JSON.parse(stdout.toString())]).toEqual([0, { clusterVersion }])
-    expect(stderr).toContain('n3 runs 0.9.0')
-  })
-
-  test('warns about a member that is down, unless it is excluded', async () => {
-    answerWith(8, [TEN, TEN, AWAY], json(200, { clusterVersion: 8 }))
-    expect((await upgrade('finish')).stderr).toContain('the release of n3 is unknown')
-    answerWith(8, [TEN, TEN, AWAY], json(200, { clusterVersion: 8 }))
-    expect(await upgrade('finish', '--without', 'n3')).toMatchObject({ exitCode: 0, stderr: '' })
-  })
-
-  test('fails if a leader of the old release reports success while other members are ahead', async () => {
-    answerWith(2, [NEW, LATEST, NEW], json(200, { clusterVersion: 2 }))
-    expect(await upgrade('finish')).toMatchObject({
-      exitCode: 1,
-      stderr: expect.stringContaining('upgrade n1, n3 first'),
-    })
-    answerWith(2, [NEW, LATEST, NEW], json(200, { clusterVersion: 2 }))
-    expect((await upgrade('finish', '--without', 'n1,n3')).stderr).toContain('upgrade n1 first')
+  test.each([
+    [[TEN, TEN, NINE], [], 1, 'n3 runs 0.9.0: upgrade it to 0.10.0'],
+    [[TEN, TEN, AWAY], [], 1, 'n3 does not respond: start it or, if it is permanently lost, pass --without n3'],
+    [[NEW, LATEST, NEW], ['--without', 'n1,n3'], 1, 'not finished. n1 runs'],
+    [[TEN, TEN, TEN], ['--without', 'n4'], 2, '--without names n4, which is not a member'],
+  ])('changes nothing with the members %j and the flags %j', async (members, flags, exitCode, text) => {
+    expect(await finish(members, FINISHED, ...flags)).toMatchObject({ exitCode, stderr: expect.stringContaining(text) })
+    expect(cluster.requests).toHaveLength(1)
   })
 
   test.each([
     ['CONFLICT', 1],
     ['MEMBER_NOT_FOUND', 3],
-    ['LEADERSHIP_LOST', 6],
-  ] as const)('%s exits with %i', async (code, exitCode) => {
-    cluster.script(problem(code, { detail: 'n3 runs release 0.1.0: upgrade it.' }))
-    const failed = await upgrade('finish', '--timeout', '1s')
+  ])('%s exits with %i', async (code, exitCode) => {
+    const failed = await finish([NEW, NEW], problem(code, { detail: 'n3 runs release 0.1.0: upgrade it.' }))
     expect(failed).toMatchObject({ exitCode, stdout: Buffer.alloc(0) })
     expect(failed.stderr).toContain('n3 runs release 0.1.0: upgrade it.')
   })

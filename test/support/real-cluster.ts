@@ -143,6 +143,11 @@ function startProcess(
   }
 }
 
+function withLastFlags(args: readonly string[]): string[] {
+  const isReplaced = (at: number): boolean => args[at]?.startsWith('--') === true && args.includes(args[at]!, at + 1)
+  return args.filter((word, at) => !isReplaced(word.startsWith('--') ? at : at - 1))
+}
+
 /** One member: its process, when it runs, and its address. */
 export class RealNode {
   readonly name: string
@@ -177,7 +182,8 @@ export class RealNode {
   }
 
   start(extra: readonly string[] = [], env: Readonly<Record<string, string>> = {}): this {
-    const args = [...this.args, ...extra]
+    // A node rejects a repeated flag, so those in `extra` replace the usual ones.
+    const args = withLastFlags([...this.args, ...extra])
     const print = (text: string): void => void (this.#output += text)
     this.#running =
       this.bin === LOCAL
