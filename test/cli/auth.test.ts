@@ -31,7 +31,8 @@ const modeOf = (name) => statSync(pathOf(name)).mode & 0o777
 
 const auth = (args, options) => {
   const endpoint = `http://127.0.0.1:${node.httpAddress.port}`
-  return run(['auth', ...args, '--endpoints', endpoint, '--timeout', '20s'], options)
+  const connection = args[0] === 'rescue' ? [] : ['--endpoints', endpoint, '--timeout', '20s']
+  return run(['auth', ...args, ...connection], options)
 }
 
 /** `take` returns an error if the write fails. */
@@ -96,27 +97,11 @@ describe('a new token', () => {
     expect(existsSync(pathOf('shop.token'))).toBe(false)
   })
 
-  it('is restored after the shell truncates the file of the first admin token', async () => {
+  it('is written only to the file that the shell has opened', async () => {
+    const before = readdirSync(directory)
     expect(await redirected('admin.token', ['init'])).toMatchObject({ exitCode: 0 })
-    const first = textOf('admin.token')
-    expect([first, modeOf('admin.token')]).toEqual([expect.stringMatching(/^qt_\S+\n$/), 0o600])
-    for (const _ of ['second', 'third']) {
-      const again = await redirected('admin.token', ['init'])
-      expect(again).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('restored the original token') })
-      expect(textOf('admin.token')).toBe(first)
-    }
-    const copies = readdirSync(directory).filter((name) => name.endsWith('~'))
-    expect(copies.map(modeOf)).toEqual([0o600])
-  })
-
-  it('is delivered although its backup cannot be written', async () => {
-    // The name of the backup is too long.
-    const name = 'a'.repeat(250)
-    expect(await redirected(name, ['init'])).toMatchObject({
-      exitCode: 0,
-      stderr: expect.not.stringContaining('saved a'),
-    })
-    expect(await auth(['self', '--token-file', pathOf(name)])).toMatchObject({ exitCode: 0 })
+    expect([textOf('admin.token'), modeOf('admin.token')]).toEqual([expect.stringMatching(/^qt_\S+\n$/), 0o600])
+    expect(readdirSync(directory).filter((name) => !before.includes(name))).toEqual(['admin.token'])
   })
 
   it('is delivered although the mode of the file cannot be changed, as under sudo', async ({ skip }) => {
@@ -133,12 +118,13 @@ describe('a new token', () => {
     expect(await auth(['init'])).toMatchObject({ exitCode: 0 })
   })
 
-  it('is discarded with a warning if stdout is /dev/null', async (context) => {
+  it('is not created if stdout is /dev/null', async (context) => {
     skipWithout(context, '/dev/null')
     const fd = openSync('/dev/null', 'w')
     const stdout = { ...outputThat((chunk) => writeFileSync(fd, chunk)), fd }
     const { exitCode, stderr } = await auth(['init'], { stdout }).finally(() => closeSync(fd))
-    expect([exitCode, stderr.includes('was discarded'), stderr.includes('qt_')]).toEqual([0, true, false])
+    expect([exitCode, stderr]).toEqual([2, expect.stringContaining('would be lost')])
+    expect(await auth(['init'])).toMatchObject({ exitCode: 0 })
   })
 
   it.each(['EPIPE', 'ENOSPC'])('is printed on stderr if stdout fails with %s', async (code) => {
@@ -151,13 +137,6 @@ describe('a new token', () => {
       writeFileSync(pathOf('token'), JSON.parse(stderr).warning.split('store it now: ')[1])
       expect(await auth(['self', ...admin])).toMatchObject({ exitCode: 0 })
     }
-  })
-
-  it('is not restored if it belongs to another store', async () => {
-    writeFileSync(pathOf('admin.token.0123456789abcdef~'), 'qt_of-another-store\n')
-    await auth(['init', '--output', pathOf('other.token')])
-    expect(await redirected('admin.token', ['init'])).toMatchObject({ exitCode: 1 })
-    expect(textOf('admin.token')).toBe('')
   })
 })
 
@@ -187,7 +166,7 @@ it('list shows missing permissions, except those that have since been granted', 
 const asAdmin = (...args) => auth([...args, '--token-file', pathOf('admin.token')])
 
 describe('replacing a role or the roles of an account', () => {
-  const WEB = ['role', 'web', '--read', "it's $a/", '--write', 'one=', '--lock', '', '--cluster', 'metrics']
+  const WEB = ['role', 'web', '--read', "it's $a/", '--write', 'one=', '--lock-all', '--cluster', 'metrics']
   beforeEach(async () => {
     await auth(['init', '--output', pathOf('admin.token')])
     for (const args of [WEB, ['role', 'other'], ['account', 'shop', 'admin', 'other']])
@@ -209,10 +188,10 @@ describe('replacing a role or the roles of an account', () => {
 
   it('reports only what is no longer allowed', async () => {
     const { stderr } = await asAdmin('role', 'web', '--read', 'it', '--write', 'o', '--lock', 'a', '--json')
-    expect(JSON.parse(stderr).warning).toMatch(/^removed from the role web: --lock '' --cluster metrics\. /)
+    expect(JSON.parse(stderr).warning).toMatch(/^removed from the role web: --lock-all --cluster metrics\. /)
   })
 
-  it('warns about a prefix that was copied from the list with its *', async () => {
+  it('rejects a prefix that was copied from the list with its *', async () => {
     expect((await asAdmin(...WEB, '--read', 'config/*')).stderr).toContain('omit the *')
   })
 })

@@ -72,16 +72,11 @@ test('reports the progress of an interrupted delete, and a rerun deletes the res
 test.each([
   ['at once', 3, []],
   ['in batches', TWO_BATCHES, [TOO_LARGE]],
-])('an empty prefix deletes everything %s, and prints a command that undoes it', async (_, count, outcomes) => {
+])('--all deletes everything %s', async (_, count, outcomes) => {
   await fill(count)
-  const before = await cluster.node.keys()
   script(...outcomes)
-  const { stderr, exitCode } = await del(['--prefix', ''])
+  const { exitCode } = await del(['--all'])
   expect([exitCode, await cluster.node.keys()]).toEqual([0, []])
-  const [, undo] = /warning: --prefix is empty.* run: quorate (.*)\n/.exec(stderr)
-  const args = undo.split(' ').map((word) => word.replaceAll("'", ''))
-  expect((await run([...args, '--yes', '--timeout', '60s'])).exitCode).toBe(0)
-  expect(await cluster.node.keys()).toEqual(before)
 })
 
 test.each(['get', 'del'])('%s of a missing key that looks like a prefix suggests --prefix', async (command) => {

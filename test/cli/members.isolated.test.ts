@@ -104,11 +104,10 @@ describe('a membership command', () => {
     expect(orders()).toEqual([request])
   })
 
-  test('reports unknown members, and succeeds if there is nothing to do', async () => {
+  test('removes nobody if a name is not a member', async () => {
     cluster.script(viewOf(three), done(3, 1))
-    const { exitCode, stdout, stderr } = await quorate(['remove', 'n8'])
-    expect([exitCode, stdout.toString()]).toEqual([0, 'nothing to do: 3 voters, 1 more may fail\n'])
-    expect(stderr).toBe('note: there is no member named n8\n')
+    const { exitCode, stderr } = await quorate(['remove', 'n3', 'n8'])
+    expect([exitCode, stderr, orders()]).toEqual([2, 'error: there is no member named n8; nothing was removed\n', []])
   })
 
   test('names the standby that takes the place of a removed voter', async () => {

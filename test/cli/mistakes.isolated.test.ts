@@ -82,8 +82,7 @@ describe('a revert', () => {
   })
 
   it.each([
-    ['never', 'never matches no key'],
-    ['never/', 'never/ matches no key'],
+    ['app/ --except app/never', '--except app/never matches no key'],
     ['app/ --except app/countrs/', '--except app/countrs/ matches no key'],
     ['app/ --except counters/', 'is outside the reverted keys'],
     ['app/ --except=', 'is outside the reverted keys'],
@@ -92,7 +91,7 @@ describe('a revert', () => {
     expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(2, text))
   })
 
-  it.each(['app/both', 'app/was', 'gone/', '--all', 'app/ --except app/counters/ app/both app/was'])(
+  it.each(['app/both', 'app/was', 'gone/', 'never', 'never/', '--all', 'app/ --except app/counters/ app/both app/was'])(
     'of %s is accepted',
     async (words) => expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(0, /^reverting/)),
   )
@@ -144,6 +143,10 @@ it('purge rejects a prefix or a typo, unless it is forced', async () => {
   await quorate('put secrets/db 1')
   for (const key of ['secrets/', 'secrets/bd']) expect(await quorate(`purge ${key}`)).toMatchObject(ends(2, /--force/))
   expect((await quorate('purge secrets/bd --force')).exitCode).toBe(0)
+})
+
+it('store create rejects --output if the store would get no token', async () => {
+  expect(await quorate('store create a --output a.token')).toMatchObject(ends(2, /--output has no effect/))
 })
 
 it('member remove rejects a name that is not a member', async () => {

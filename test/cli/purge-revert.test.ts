@@ -51,33 +51,32 @@ test('purge shows that it is working while a member rewrites its files', async (
   })
 })
 
-test('purge warns about a key without a version, and about a prefix', async () => {
+test('purge accepts a deleted key, even again', async () => {
   await quorate('put', 'p/secret', 'x')
   await quorate('del', 'p/secret')
-  const real = await quorate('purge', 'p/secret')
-  expect(real.stdout).toMatch(/^the earlier values of the key can no longer be read/)
-  expect(await json('purge', 'p/typo')).toMatchObject({ complete: true, versionFound: false })
-  const prefix = await quorate('purge', 'p/')
-  expect(prefix.exitCode).toBe(0)
-  expect(prefix.stdout).toMatch(
-    /^warning: no version of this key was found.*\nwarning: purge takes one key, not a prefix/,
-  )
-  expect(prefix.stdout).not.toContain('can no longer be read')
+  for (const _ of ['first', 'second'])
+    expect((await quorate('purge', 'p/secret')).stdout).toMatch(/^the earlier values of the key can no longer be read/)
 })
 
-test('revert warns about entries of --except that cannot match', async () => {
+test('revert rejects the entries of --except that are outside its keys', async () => {
+  for (const key of ['cache/a', 'e/sub', 'e/sub/cache/a']) await quorate('put', key, '1')
   const { revision } = await json('put', 'e/sub/a', '1')
-  const args = ['--to', `r${revision}`, '--dry-run', '--except', 'cache/', 'e/', 'e/sub', 'e/sub/a', 'e/sub/cache/']
-  const { exitCode, stderr } = await quorate('revert', 'e/sub/', ...args)
-  expect(exitCode).toBe(0)
-  expect(stderr.match(/(?<=warning: --except )\S+/g)).toEqual(['cache/', 'e/sub'])
-  expect((await json('revert', 'e/sub/a', ...args)).exceptOutsideRange).toEqual(['cache/', 'e/sub', 'e/sub/cache/'])
+  const rejectedBy = async (target) => {
+    const rejected = []
+    for (const entry of ['cache/', 'e/', 'e/sub', 'e/sub/a', 'e/sub/cache/']) {
+      const { exitCode } = await quorate('revert', target, '--to', `r${revision}`, '--dry-run', '--except', entry)
+      if (exitCode !== 0) rejected.push(entry)
+    }
+    return rejected
+  }
+  expect(await rejectedBy('e/sub/')).toEqual(['cache/', 'e/sub'])
+  expect(await rejectedBy('e/sub/a')).toEqual(['cache/', 'e/sub', 'e/sub/cache/'])
 })
 
 test('a revert that needs a purged value suggests --except', async () => {
   const { revision } = await json('put', 'r/secret', 'old')
   await quorate('put', 'r/secret', 'new')
-  expect(await json('purge', 'r/secret')).toMatchObject({ versionFound: true, warnings: [] })
+  expect(await json('purge', 'r/secret')).toMatchObject({ complete: true })
   const { exitCode, stderr } = await quorate('revert', 'r/', '--to', `r${revision}`, '--yes')
   expect(exitCode).toBe(1)
   expect(stderr).toMatch(/\nhint: choose a later --to, or exclude .* with --except\n$/)

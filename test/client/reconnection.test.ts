@@ -277,7 +277,7 @@ describe('in a store that was created again', () => {
   test('revert lets it reject the cursor', async () => {
     const last = { revision: 9, to: { revision: 1 }, keys: [], skipped: [] }
     const node = open({ ...last, cursor: 'next' }, last)
-    await node.client.revert({ prefix: '' }, { to: 1 })
+    await node.client.revert({ prefix: '' }, { to: 1, all: true })
     expect(node.transport.requests.map(({ headers }) => headers['quorate-store'])).toEqual([undefined, FIRST])
   })
 

@@ -66,7 +66,7 @@ it('after an exceeded quota, the disk counts as full until a start finds space',
   expect([await second.freeBytes(), disk.names()]).toEqual([SIZE, ['ballast.released']])
   expect(disk.logger.warn.mock.calls).toEqual([[{}, expect.stringContaining('quota was exceeded')]])
 
-  disk.quota = 4 * SIZE
+  disk.quota = 5 * SIZE
   const third = await disk.start()
   expect([await third.freeBytes(), disk.names()]).toEqual([FREE, ['ballast']])
   await third.close()

@@ -33,11 +33,11 @@ export const tokenPathOf = ({ output = '-' }: TokenDestination): string | undefi
 /** Whether the file is empty, as it is after the shell has created or truncated it for a redirection. */
 const isEmptyFile = (file: number): boolean => fstatSync(file).size === 0
 
-/** Call it before a request that returns a token. */
-export function checkTokenDestination({ stdout: { fd } }: DataIo, options: TokenDestination): void {
-  if (tokenPathOf(options) === undefined && fd !== undefined && isNullDevice(fd))
-    throw usageError('the new token would be lost, because standard output is closed or /dev/null; pass --output FILE')
-}
+/** Returns the error with which a command must fail before it requests a token, if any. */
+export const lostTokenError = ({ stdout: { fd } }: DataIo, options: TokenDestination): CommandFailure | undefined =>
+  tokenPathOf(options) === undefined && fd !== undefined && isNullDevice(fd)
+    ? usageError('the new token would be lost, because standard output is closed or /dev/null; pass --output FILE')
+    : undefined
 
 /**
  * Calls `create`, and writes its token, or with --json its whole result. `exitCode` tells a script whether the token

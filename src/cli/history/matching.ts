@@ -39,15 +39,10 @@ export async function checkSlash(
   )
 }
 
-/** Throws if the target matches no key that exists, or that has existed since then. */
-export async function checkMatches(
-  context: CommandContext,
-  target: HistoryCommandTarget,
-  since: Moment,
-  flag = '',
-): Promise<void> {
+/** Throws if a name in --except matches no key that exists, or that has existed since then. */
+export async function checkExcluded(context: CommandContext, target: HistoryCommandTarget, since: Moment): Promise<void> {
   if ((await isKnown(context, target, since)) !== false) return
-  await checkSlash(context, target, since, flag)
+  await checkSlash(context, target, since, '--except ')
   const name = displayBytes('key' in target ? target.key : target.prefix)
-  throw usageError(`${flag}${name} matches no key, neither now nor since that point in time; check its spelling`)
+  throw usageError(`--except ${name} matches no key, neither now nor since that point in time; check its spelling`)
 }

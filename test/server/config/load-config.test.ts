@@ -230,13 +230,10 @@ describe('an error names its source and the remedy', () => {
     )
   })
 
-  it("warns about a duration without a unit in the file, unless the setting's name has one", () => {
-    const { config, warnings } = load({
-      config: file({ 'history-age': 3600, 'scrub-interval': 0, 'heartbeat-ms': 40 }),
-    })
-    expect(config.historyAgeMs).toBe(3_600)
-    expect(warnings).toEqual([
-      expect.stringMatching(/^"history-age" in .* is 3600 milliseconds; add a unit, such as "1h"$/),
+  it("rejects a duration without a unit in the file, unless the setting's name has one", () => {
+    const config = file({ 'history-age': 3600, 'scrub-interval': 0, 'heartbeat-ms': 40 })
+    expect(problems(() => load({ config }))).toEqual([
+      expect.stringMatching(/^"history-age" in .* must be a time with its unit, .* not 3600$/),
     ])
   })
 })

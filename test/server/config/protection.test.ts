@@ -101,7 +101,7 @@ describe('a comment from an env file', () => {
     mkdirSync(dataDir)
     expect(load({ QUORATE_DATA_DIR: dataDir })).toMatchObject({
       config: { dataDir },
-      warnings: [expect.stringContaining('seems to include a comment')],
+      warnings: [expect.stringContaining('is taken literally')],
     })
     expect(load({ QUORATE_DATA_DIR: '/disk#2', QUORATE_CLUSTER_TOKEN: 'a # b' })).toMatchObject({
       config: { dataDir: '/disk#2', clusterToken: 'a # b' },

@@ -56,11 +56,10 @@ describe('a path', () => {
     expect(warnings).toEqual([expect.stringMatching(/^--data-dir is taken literally, because .* exists\. Rename/)])
   })
 
-  it('with other shell syntax causes a warning, unless it may be a secret', () => {
+  it('with other shell syntax is an error', () => {
     for (const typed of ['~anna/x', '$HOME/x', '${HOME}/x', '$(pwd)/x']) {
-      const flags = { 'data-dir': typed, 'other-peer-secret-file': typed }
-      const { warnings } = readSettings({ flags, env: {} })
-      expect(warnings).toEqual([`--data-dir is "${typed}", but only a shell expands ~ and $; use the full path`])
+      const { problems } = readSettings({ flags: { 'data-dir': typed }, env: {} })
+      expect(problems).toEqual([`--data-dir must be written in full (only a shell expands ~ and $), not "${typed}"`])
     }
   })
 

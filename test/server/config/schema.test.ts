@@ -42,7 +42,9 @@ it('accepts the same values as Ajv, and reports the first keyword that a value v
       const document = JSON.parse(json)
       writeFileSync(config, json)
       const { values, problems } = readSettings({ flags: { config }, env: {} })
-      if (validate(document)) {
+      if (settingOf(name).kind === 'duration' && typeof document[name] === 'number' && document[name] !== 0) {
+        expect(problems, json).toEqual([expect.stringContaining('must be a time with its unit')])
+      } else if (validate(document)) {
         expect([values[name], problems], json).toEqual([document[name], []])
       } else {
         const { keyword } = validate.errors[0]

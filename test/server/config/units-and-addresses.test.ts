@@ -42,7 +42,7 @@ describe('units', () => {
 
   it('accepts units in any case', () => {
     for (const text of ['1mib', '1MIB', '1Mib']) expect(parseSize(text)).toEqual({ value: 1_048_576 })
-    for (const text of ['120S', '2M', '120000MS']) expect(parseDuration(text)).toEqual({ value: 120_000 })
+    for (const text of ['120S', '2MIN', '1M60S', '120000MS']) expect(parseDuration(text)).toEqual({ value: 120_000 })
   })
 
   it('rejects numbers too large to be exact', () => {

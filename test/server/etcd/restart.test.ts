@@ -47,7 +47,7 @@ it('resumes watches on a restarted node that has no leader and does not know the
   const { token: oldToken } = await administer('/init', {})
   headers.authorization = `Bearer ${oldToken}`
   const roles = { reader: { grants: [{ prefix: '', allow: ['read'] }] } }
-  await administer('', { roles, accounts: { reader: { roles: ['reader'] } }, mode: 'enforce' })
+  await administer('', { roles, all: true, accounts: { reader: { roles: ['reader'] } }, mode: 'enforce' })
   const watch = (token, start_revision) => {
     const stream = connect(node, token).stream('Watch/Watch')
     stream.send({ create_request: { key: bytes('k'), start_revision } })

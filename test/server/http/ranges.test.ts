@@ -400,7 +400,7 @@ describe('DELETE of a range', () => {
       command: { op: 'delete-range', range: { from: 'x', to: 'y' }, fence: { lock: 'l', token } },
       timeoutMs: 1_000,
     })
-    expect((await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv?prefix=' })).json()).toMatchObject({
+    expect((await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv?all' })).json()).toMatchObject({
       deleted: 1,
     })
   })

@@ -213,7 +213,7 @@ describe('a transaction', () => {
     [{ iff: [] }, 'The body has an unknown field "iff"'],
     [nested(8), 'is nested more than 8 transactions deep'],
     [{ then: [{ put: { key: 'a', value: '1' } }, { put: { key: 'a', value: '2' } }] }, 'write the key "a" twice'],
-    [{ then: [{ add: { key: 'a', by: 1 } }, { delete: { prefix: '' } }] }, 'write the key "a" twice'],
+    [{ then: [{ add: { key: 'a', by: 1 } }, { delete: { all: true } }] }, 'write the key "a" twice'],
     [{ then: Array.from({ length: 129 }, (_, at) => ({ get: { key: `${at}` } })) }, 'at most 128 operations'],
   ])('explains what is wrong with %j', async (document, detail) => {
     const fixture = await openApp()

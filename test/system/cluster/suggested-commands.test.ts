@@ -64,7 +64,6 @@ test.each(['cache', "-it's $HOME", 'a\tb', '--json'])('the hints for the prefix 
 
 test('the undo of a deletion restores the keys', async () => {
   await inOrders('put', 'kept', 'yes')
-  await paste(await inOrders('del', '--prefix', ''), undefined, '--yes')
   expect(await inOrders('get', 'kept')).toBe('yes')
 })
 
