@@ -11,5 +11,8 @@ export function parseUrl(text: string, base?: string): URL | undefined {
 
 export const isBucket = (place: string): boolean => place.startsWith('s3://')
 
+/** The server-side encryption that an upload to a bucket can request. */
+export const BUCKET_ENCRYPTION = /^(?:AES256|aws:kms|arn:[\w-]+:kms:[!-~]+)$/
+
 /** Whether a backup destination looks like a URL, but would be used as a local path. One letter is a Windows drive. */
 export const isUnsupportedUrl = (place: string): boolean => !isBucket(place) && /^[a-z][a-z\d+.-]+:\//i.test(place)

@@ -9,7 +9,7 @@ import { S3Backend } from './s3-backend.ts'
 import type { BucketOptions, S3Credentials } from './s3-client.ts'
 import { staticCredentials, type Environment } from './static-credentials.ts'
 
-interface BucketSettings extends Pick<BucketOptions, 'url' | 'signal' | 'onNotice' | 'pauseMs'> {
+interface BucketSettings extends Pick<BucketOptions, 'url' | 'sse' | 'signal' | 'onNotice' | 'pauseMs'> {
   readonly region: string | undefined
   readonly endpoint: string | undefined
 }

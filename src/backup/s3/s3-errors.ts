@@ -46,6 +46,8 @@ const TRANSIENT_CODES =
   /^(SlowDown|Throttl|RequestTimeout$|RequestLimit|TooManyRequests|InternalError|ServiceUnavailable|OperationAborted)/
 export const STALE_CREDENTIALS = /^(ExpiredToken|InvalidToken|TokenRefreshRequired|InvalidAccessKeyId|RequestExpired)/
 const COLD_OBJECT = 'InvalidObjectState'
+const ENCRYPTION_HINT =
+  'a bucket with a KMS key needs kms:GenerateDataKey and kms:Decrypt, and a policy that demands an encryption header needs --backup-sse'
 const NEEDS_VIRTUAL_HOST = /^(SecondLevelDomain|PathStyle|VirtualHost)/
 
 function isTransient(response: S3Response): boolean {
@@ -81,7 +83,8 @@ export function s3ErrorOf(call: S3Request, response: S3Response, context: Bucket
   const isObject = key !== undefined && codeOf(response) !== 'NoSuchBucket' && !isWebPage(response)
   if (status === 404)
     return new S3Error(isObject ? 'MISSING_OBJECT' : 'PLACE_FAILED', `${what} does not exist (${reason})`, response)
-  const hints = [hintOf(response, context), clockSkewWarning(response)].filter((hint) => hint !== undefined)
+  const encryption = method === 'PUT' && codeOf(response) === 'AccessDenied' ? ENCRYPTION_HINT : undefined
+  const hints = [hintOf(response, context), encryption, clockSkewWarning(response)].filter((hint) => hint !== undefined)
   return new S3Error('PLACE_FAILED', `${what}: ${method} was rejected (${reason}); ${hints.join('; ')}`, response)
 }
 
