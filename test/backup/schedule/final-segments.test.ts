@@ -1,0 +1,66 @@
+// Tests what a stopping node adds to the archive, and when it must add nothing.
+import { expect, it } from 'vitest'
+import { Archive } from '../../../src/backup/schedule/archive.ts'
+import { planRestore } from '../../../src/restore/from-archive.ts'
+import { Bucket } from '../../system/restore/bucket.ts'
+import { SchedulerHarness } from './scheduler-harness.ts'
+import { TestSource } from './test-source.ts'
+
+const CLUSTER = '00000000000000aa-a1'
+
+/** Each letter writes that key. Equal prefixes give equal logs. */
+async function sourceOf(history, wallMs = 0) {
+  const source = await TestSource.open()
+  Object.assign(source, { clusterTimeMs: () => 0, wallMs: () => wallMs })
+  for (const key of history) await source.write({ [key]: key })
+  return source
+}
+
+/** The first word is the base backup, and each further one a log segment. */
+async function bucketOf(history) {
+  const [base, ...segments] = history.split(' ')
+  const [bucket, source] = [new Bucket(), await sourceOf(base)]
+  const writer = new SchedulerHarness(source, new Archive(bucket.direct, undefined))
+  source.clusterTimeMs = () => 0
+  await writer.pass(10_000)
+  for (const segment of segments) {
+    for (const key of segment) await source.write({ [key]: key })
+    await writer.pass(10_000)
+  }
+  await writer.scheduler.close()
+  return bucket
+}
+
+/** Stops a node that never had the backup duty. Resolves with its warnings. */
+async function stop(bucket, source) {
+  source.hasDuty = false
+  const { scheduler, warnings } = new SchedulerHarness(source, new Archive(bucket.direct, undefined))
+  await scheduler.close()
+  await scheduler.finish(1_000)
+  return warnings
+}
+
+it.each([
+  ['ab', 'abcd', 4],
+  ['ab c', 'abcde', 5],
+  ['ab cd', 'abcd', 4],
+  ['ab cd', 'abc', 4],
+])('the archive %j and a node with %j give %i entries', async (archived, own, lastIndex) => {
+  const bucket = await bucketOf(archived)
+  expect(await stop(bucket, await sourceOf(own))).toEqual([])
+  expect(await planRestore(new Archive(bucket.direct, undefined), CLUSTER, {}, () => {})).toMatchObject({ lastIndex })
+})
+
+it.each([
+  ['another history: log entry 3 differs', 'ab c', () => sourceOf('abxy')],
+  ['cannot confirm', 'ab', () => sourceOf('axy', Date.UTC(2100))],
+  ['cannot confirm', 'ab c', async () => Object.assign(await sourceOf('abxy'), { compactedIndex: 3 })],
+  ['no longer reaches back', 'ab', async () => Object.assign(await sourceOf('abcd'), { compactedIndex: 3 })],
+  ['since the last purge', 'ab', async () => Object.assign(await sourceOf('abcd'), { lastPurgeIndex: () => 4 })],
+  ['no complete base backup', undefined, () => sourceOf('ab')],
+])('writes nothing, and reports: %s', async (reason, archived, open) => {
+  const bucket = archived === undefined ? new Bucket() : await bucketOf(archived)
+  const names = [...bucket.objects.keys()]
+  expect(await stop(bucket, await open())).toEqual([expect.stringContaining(reason)])
+  expect([...bucket.objects.keys()]).toEqual(names)
+})
