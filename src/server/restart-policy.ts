@@ -8,6 +8,7 @@ const PERMANENT_FAILURES: ReadonlySet<FatalCode | undefined> = new Set<FatalCode
   'LOST_DATA',
   'SET_BACK',
   'NAME_TAKEN',
+  'RESTORED_TWICE',
   'DISTRUSTED',
   'CANNOT_APPLY',
 ])

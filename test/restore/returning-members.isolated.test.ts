@@ -5,8 +5,9 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { loadConfig } from '../../src/server/config/index.ts'
+import { isPermanentFailure } from '../../src/server/restart-policy.ts'
 import { startNode } from '../../src/server/start-node.ts'
 import { retireDirectory } from '../../src/storage/directory-state.ts'
 import { run } from '../cli/data-harness.ts'
@@ -159,6 +160,62 @@ it('lost clusters are passed on to members that join later and to further restor
   await run(['restore', file, '--data-dir', join(root, 'copy'), '--name', 'copy', '--copy'])
   expect(identityOf('copy').lostClusters).toEqual([])
 })
+
+/** Restores one backup on the machines of a lost cluster. Their first starts are left to the test. */
+async function restoredEverywhere() {
+  const { ports } = await lostCluster()
+  for (const at of [1, 2, 3]) await restore('n1', `saved${at}`, ports[at], 'n1,n2,n3')
+  const startRestored = (at) => start('n1', `saved${at}`, ports[at], { 'initial-cluster': `n1=127.0.0.1:${ports[at]}` })
+  return { ports, startRestored }
+}
+
+it('a restored node gives way to a replacement that serves, unless it has served itself', async () => {
+  const { ports, startRestored } = await restoredEverywhere()
+  const first = await startRestored(1)
+  await expect.poll(() => put(first, 'after'), works).toBe(true)
+  const second = await startRestored(2)
+  const error = await second.failed
+  expect(error).toMatchObject({
+    code: 'RESTORED_TWICE',
+    message: expect.stringContaining(`--join 127.0.0.1:${ports[1]}`),
+  })
+  expect(isPermanentFailure(error, { whenLost: 'rejoin', initialCluster: [] })).toBe(true)
+  expect(await put(first, 'later')).toBe(true)
+  await closeAll()
+
+  const alone = await startRestored(2)
+  await expect.poll(() => put(alone, 'its data was kept'), works).toBe(true)
+  const returned = await startRestored(1)
+  await expect.poll(() => put(returned, 'again'), works).toBe(true)
+  await expect.poll(() => lines.join('\n'), works).toMatch(/two clusters have replaced/)
+  expect([alone.error, returned.error]).toEqual([undefined, undefined])
+})
+
+it.each(['lower', 'higher'])(
+  'of two restored nodes that are asking, the lower id continues; the %s starts first',
+  async (order) => {
+    const { ports, startRestored } = await restoredEverywhere()
+    const byId = [1, 2].sort((a, b) => (identityOf(`saved${a}`).clusterId < identityOf(`saved${b}`).clusterId ? -1 : 1))
+    // The third machine keeps both nodes asking until the test lets go.
+    const calls = []
+    const silent = createServer((socket) => calls.push(socket)).listen(ports[3], '127.0.0.1')
+    onTestFinished(() => silent.close())
+    const nodes = new Map()
+    for (const at of order === 'lower' ? byId : byId.toReversed()) {
+      nodes.set(at, await startRestored(at))
+      await expect.poll(() => calls.length, { interval: 10 }).toBe(nodes.size)
+    }
+    const [lower, higher] = byId.map((at) => nodes.get(at))
+    calls[1].destroy()
+    // The second node has its result only after it has asked the first.
+    await expect
+      .poll(async () => (order === 'lower' ? higher.error !== undefined : await put(lower, 'after')), works)
+      .toBe(true)
+    calls[0].destroy()
+    expect((await higher.failed).code).toBe('RESTORED_TWICE')
+    await expect.poll(() => put(lower, 'after'), works).toBe(true)
+  },
+)
 
 const quorate = async ({ url }, ...args) =>
   expect(await run([...args, '--endpoints', url, '--timeout', '30s'])).toMatchObject({ exitCode: 0 })
