@@ -171,7 +171,7 @@ quietly without_profile up -d
 for node in 1 2 3; do within 120 has_last_write $node || fail "n$node did not keep its data"; done
 
 echo "taking a backup"
-without_profile exec -T n1 quorate backup - >"$work/main.backup" || fail "the backup"
+without_profile exec -T n1 quorate backup - --store main >"$work/main.backup" || fail "the backup"
 chmod a+r "$work/main.backup"
 with_backup backup verify /main.backup
 

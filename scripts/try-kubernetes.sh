@@ -303,7 +303,7 @@ delete_pods() {
 
 restore() {
   step "restoring backups into a new release in another namespace"
-  quorate quorate-0 backup - >"$work/main.backup"
+  quorate quorate-0 backup - --store main >"$work/main.backup"
   quorate quorate-0 backup - --store orders >"$work/orders.backup"
   helm --namespace "$namespace" uninstall quorate
   await "the pods are gone" no_pods quorate

@@ -1,9 +1,9 @@
 // Builds the log entries that turn a restored state into the initial state of a new single-voter cluster.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { encodeCommand, encodeEntry } from '../api/codec/command-codec.ts'
-import type { AuthChange } from '../api/auth.ts'
+import { AUTH_LIMITS, type AuthChange } from '../api/auth.ts'
 import type { Command } from '../api/commands.ts'
-import type { StoreCatalog } from '../api/stores.ts'
+import { EMPTY_CATALOG, type StoreCatalog } from '../api/stores.ts'
 import { ByteWriter } from '../lib/bytes.ts'
 import type { AuthState, KvMeta } from '../kv/types.ts'
 import { administrator } from '../node/auth/administrator.ts'
@@ -56,23 +56,35 @@ export function bootstrapEntries(
     normal({ op: 'begin-life', revision: number, token: number }),
   ]
   if (catalog !== undefined) parts.push(normal({ op: 'catalog', catalog }))
-  if (auth.length > 0) parts.push(normal({ op: 'auth', isFirst: false, changes: auth }))
+  for (let at = 0; at < auth.length; at += AUTH_LIMITS.changesMax)
+    parts.push(normal({ op: 'auth', isFirst: false, changes: auth.slice(at, at + AUTH_LIMITS.changesMax) }))
   const { term, index } = before
   return parts.map(({ kind, data }, at) => ({ term, index: index + 1 + at, kind, data }))
 }
 
-/** Revokes all tokens, because some may have been revoked after the backup, and adds the operator's new admin token. */
-export function newAdministrator(
-  { accounts, tokens }: AuthState,
-  hash: string,
-  nowMs: number,
-  mustEnforce = false,
-): readonly AuthChange[] {
-  const revocations = [...tokens.keys()].map((id): AuthChange => ({ kind: 'token', id, token: null }))
-  const changes = [...revocations, ...administrator(hash, 'restore', nowMs)]
-  if (mustEnforce) return [...changes, { kind: 'mode', mode: 'enforce' }]
-  // If there were no accounts, keep accepting clients that have no token yet.
-  return accounts.size === 0 ? [...changes, { kind: 'mode', mode: 'permissive' }] : changes
+/**
+ * Adds the operator's new admin token and enforces accounts. It then revokes all other tokens, because some may have
+ * been revoked after the backup.
+ */
+export function newAdministrator({ tokens }: AuthState, hash: string, nowMs: number): readonly AuthChange[] {
+  const revocations = [...tokens]
+    .filter(([, token]) => token.hash !== hash)
+    .map(([id]): AuthChange => ({ kind: 'token', id, token: null }))
+  return [...administrator(hash, 'restore', nowMs), { kind: 'mode', mode: 'enforce' }, ...revocations]
+}
+
+/** Returns the catalog that replaces the restored one, if any. */
+export function restoredCatalog(
+  before: StoreCatalog,
+  isStore: boolean,
+  mustEnforce: boolean,
+): StoreCatalog | undefined {
+  const version = before.version + 1
+  // The state of a store has a catalog only if it comes from a backup of `main`.
+  if (isStore) return before.version > 0 ? { ...EMPTY_CATALOG, version } : undefined
+  if (!mustEnforce || !before.stores.some(({ isOpen }) => isOpen)) return undefined
+  // Apply would not enforce accounts beside an open store. These rows are only inherited; adoption checks each store.
+  return { ...before, version, stores: before.stores.map((row) => ({ ...row, isOpen: false })) }
 }
 
 function payloadOf({ clusterTimeMs }: KvMeta, { id }: MemberInfo, command: Command): Buffer {

@@ -15,6 +15,8 @@ export interface RecoveryTarget {
   readonly revision?: number | undefined
   /** If changes before the target are missing, restores those that precede them instead of failing. */
   readonly acceptsLoss?: boolean | undefined
+  /** Fails if the backups show that some access was withdrawn after the restored point. */
+  readonly checksAccess?: boolean
 }
 
 /** The point in time and revision that a restore reached. */

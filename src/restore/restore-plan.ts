@@ -98,10 +98,11 @@ function noBaseText(bases: readonly BaseBackup[]): string {
 
 const pointText = ({ takenAtMs, revision }: Preamble): string => `${timeText(takenAtMs)}, revision ${revision}`
 
-/** Throws for a gap, unless the target accepts it. A revision beyond the end of the log selects the latest state. */
+/** Throws unless the target accepts the loss. */
 export function rejectLoss(loss: ArchiveError, { acceptsLoss = false }: RecoveryTarget): void {
-  if (acceptsLoss || loss.code === 'NO_BACKUP') return
-  loss.message += '. To restore only what precedes the gap, run quorate restore with --accept-loss'
+  if (acceptsLoss) return
+  const rest = loss.code === 'BAD_REVISION' ? 'the latest archived state' : 'only what precedes the gap'
+  loss.message += `. To restore ${rest}, run quorate restore with --accept-loss`
   throw loss
 }
 
@@ -154,7 +155,7 @@ async function planLogs(
       ...plan,
       warnings: [`${end}, which is not after --at. Unless the cluster was idle, its later changes are missing`],
     }
-  } else if (revision !== Infinity) loss = new ArchiveError('NO_BACKUP', `${end}, which is before --revision`)
+  } else if (revision !== Infinity) loss = new ArchiveError('BAD_REVISION', `${end}, which is before --revision`)
   else return plan
   if (last.revision < revision) rejectLoss(loss, target)
   return { ...plan, loss }

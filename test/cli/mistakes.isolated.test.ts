@@ -212,8 +212,8 @@ describe('backup', () => {
     expect(readdirSync('.')).not.toContain(target.split('/')[0])
   })
 
-  it('warns that a destination in the form of scp is local', async () => {
-    expect(await quorate('backup ada@nas:today')).toMatchObject(ends(0, /^warning: .* local path.*\n$/))
+  it('rejects a destination in the form of scp', async () => {
+    expect(await quorate('backup ada@nas:today')).toMatchObject(ends(2, /To use ssh/))
     expect(await quorate('backup ./ada@nas:today')).toMatchObject(ends(0, /^$/))
   })
 

@@ -1,8 +1,8 @@
 // Tests what `quorate restore` restores and reports for scheduled backups that are late, incomplete, or written with
 // wrong clocks.
-import { existsSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { compressed } from '../../src/backup/format/compression.ts'
 import { preambleOf } from '../../src/backup/format/preamble.ts'
 import { Archive } from '../../src/backup/schedule/archive.ts'
@@ -30,6 +30,7 @@ async function backups({ isStamped = true } = {}) {
     return preambleOf({ ...fields, takenAtMs: msAt(minute) })
   }
   return {
+    source,
     archive,
     directory,
     /** Writes each minute as the value, at that time by the leader's clock. */
@@ -150,8 +151,15 @@ it('warns if the log ends before the time, and fails if it ends before the revis
   // This segment records revision 5, which it does not contain.
   await made.segment(9, 2)
   expect(await made.restore(...at(5))).toMatchObject(warned(2, `ends at ${timeAt(2)}, which is not after --at`))
-  for (const revision of ['5', '6'])
-    expect(await made.restore('--revision', revision)).toMatchObject(warned(2, 'which is before --revision'))
+  const beyond = 'which is before --revision'
+  for (const args of [
+    ['--revision', '5'],
+    ['--revision', '6'],
+    ['--at', 'r6'],
+  ]) {
+    expect(await made.restore(...args)).toEqual({ ...failed(beyond), exitCode: 2 })
+    expect(await made.restore(...args, '--accept-loss')).toMatchObject(warned(2, beyond))
+  }
   for (const args of [[], ['--revision', '4']]) expect(await made.restore(...args)).toMatchObject(exactly(2))
 })
 
@@ -221,35 +229,106 @@ it('rejects a time in the future, which indicates a wrong clock', async () => {
   })
 })
 
-it.each([
-  ['Asia/Tokyo', '', true],
-  ['Asia/Tokyo', 'Z', false],
-  ['UTC', '', false],
-])('in %s, a time with the zone %j is UTC; warns: %s', async (local, zone, warns) => {
-  vi.stubEnv('TZ', local)
+it('reads --at as get --at does', async () => {
+  vi.stubEnv('TZ', 'Asia/Tokyo')
   onTestFinished(() => vi.unstubAllEnvs())
   const made = await started()
-  await made.write(1, 3)
-  await made.segment(4)
-  const dataDir = join(temporaryDirectory(), 'n1')
-  const args = [
-    'restore',
-    made.directory,
-    '--data-dir',
-    dataDir,
-    '--name',
-    'n1',
-    '--copy',
-    '--at',
-    timeAt(2).replace('Z', zone),
-  ]
-  expect((await run(args)).stderr).toMatch(warns ? /^warning: .* read as UTC; .* --at \S+\+09:00\n$/ : /^$/)
-  expect((await contentOf(dataDir)).a).toBe('1')
-  const { stdout, stderr } = await run([...args.with(3, `${dataDir}-json`), '--json'])
-  const { warnings } = JSON.parse(stdout)
-  expect(warnings).toEqual(warns ? [expect.stringContaining('read as UTC')] : [])
-  expect(stderr).toBe(warns ? `${JSON.stringify({ warning: warnings[0] })}\n` : '')
-  // The directory is no longer empty.
-  const failure = JSON.parse((await run([...args, '--json'])).stderr)
-  expect(Object.keys(failure)).toEqual(warns ? ['error', 'messages'] : ['error'])
+  await made.write(1, 500, 900)
+  await made.segment(900)
+  expect(await made.restore('--at', timeAt(2 + 9 * 60).replace('Z', ''))).toMatchObject(exactly(1))
+  expect(await made.restore('--at', '5 hours ago')).toMatchObject(exactly(500))
+  expect(await made.restore('--at', 'r3')).toMatchObject(exactly(1))
+  for (const args of [
+    ['--at', 'soon'],
+    [...at(2), '--revision', '3'],
+  ])
+    expect(await made.restore(...args)).toMatchObject({ exitCode: 2, hasDirectory: false })
+})
+
+const token = (digit, account) => {
+  const spec = { account, hash: digit.repeat(64), note: '', createdAtMs: 0, ttlMs: 0 }
+  return { kind: 'token', id: digit.repeat(16), token: spec }
+}
+const role = (...prefixes) => {
+  const grants = prefixes.map((prefix) => ({ prefix, allow: ['read'] }))
+  return { kind: 'role', name: 'reader', role: { grants, cluster: [] } }
+}
+const account = (name, ...roles) => ({ kind: 'account', name, account: { roles } })
+
+describe('access that was withdrawn after the target', () => {
+  const REVOCATION = { ...token('2', 'shop'), token: null }
+
+  /** The change follows revision 4. It is shown by the log, by the log after a gap, or only by a base backup. */
+  async function changedLater(change, evidence) {
+    const made = await backups()
+    await made.source.changeAuth([
+      role('a/'),
+      account('admin', 'admin'),
+      account('shop', 'reader'),
+      token('1', 'admin'),
+      token('2', 'shop'),
+    ])
+    await made.write(0)
+    await made.base(0.5)
+    await made.write(1, 2)
+    await made.segment(2)
+    await made.write(3)
+    const lost = await made.segment(3)
+    if (evidence === 'gap') await made.archive.backend.remove(lost.name)
+    await made.source.changeAuth([change])
+    await made[evidence === 'base' ? 'base' : 'segment'](4)
+    return made
+  }
+
+  it.each([
+    ['the token 2222222222222222 was revoked', 'log', REVOCATION],
+    ['the token 2222222222222222 was revoked', 'gap', REVOCATION],
+    ['the token 2222222222222222 was revoked', 'base', REVOCATION],
+    ['accounts were enforced', 'log', { kind: 'mode', mode: 'enforce' }],
+    ['accounts were enforced', 'base', { kind: 'mode', mode: 'enforce' }],
+    ['the account shop was removed', 'log', { kind: 'account', name: 'shop', account: null }],
+    ['the account shop was changed', 'base', account('shop')],
+    ['the role reader was changed', 'log', role('b/')],
+  ])('needs a choice if %s (%s)', async (text, evidence, change) => {
+    const made = await changedLater(change, evidence)
+    const target = evidence === 'gap' ? ['--accept-loss'] : ['--revision', '4']
+    expect(await made.restore(...target)).toEqual({ ...failed(text), exitCode: 2 })
+  })
+
+  it('accepts either choice, and needs none for the latest state', async () => {
+    const made = await changedLater(REVOCATION, 'log')
+    const tokenFile = join(temporaryDirectory(), 'token')
+    writeFileSync(tokenFile, 'a1'.repeat(32), { mode: 0o600 })
+    for (const choice of [['--accept-old-access'], ['--admin-token-file', tokenFile]])
+      expect(await made.restore('--revision', '4', ...choice)).toMatchObject(exactly(2))
+    expect(await made.restore()).toMatchObject(exactly(3))
+  })
+
+  it.each([
+    ['log', token('3', 'shop')],
+    ['base', role('a/', 'b/')],
+  ])('needs no choice if access was only added (%s)', async (evidence, change) => {
+    expect(await (await changedLater(change, evidence)).restore('--revision', '4')).toMatchObject(exactly(2))
+  })
+
+  it('needs a choice if later backups have another key', async () => {
+    const made = await changedLater(token('3', 'shop'), 'log')
+    await made.write(5)
+    await made.segment(
+      5,
+      1,
+      new Archive(new DirectoryBackend(made.directory), Buffer.from('a key of at least 16 bytes')),
+    )
+    expect(await made.restore('--revision', '4')).toEqual({ ...failed('cannot be checked'), exitCode: 2 })
+  })
+})
+
+it('shows both ways to open a restored cluster on a network address', async () => {
+  const { directory } = await started()
+  const outputOf = async (peer) => {
+    const target = ['--data-dir', temporaryDirectory(), '--name', 'n1', '--peer-advertise', peer]
+    return String((await run(['restore', directory, '--copy', ...target])).stdout)
+  }
+  expect(await outputOf('10.0.0.1:7701')).toMatch(/--admin-token-file.*QUORATE_OPEN_ACCESS=yes/)
+  expect(await outputOf('[::1]:7701')).toMatch(/--join \S+\n$/)
 })

@@ -5,6 +5,7 @@ import { expect, it } from 'vitest'
 import { systemClock } from '../../src/system-clock.ts'
 import { CLUSTER_VERSION_MAX, STORES_VERSION } from '../../src/api/cluster-version.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { EMPTY_CATALOG } from '../../src/api/stores.ts'
 import { firstNumber, newAdministrator, bootstrapEntries } from '../../src/restore/bootstrap-entries.ts'
 import { Replay } from '../../src/restore/replay.ts'
 import { StagingDirectory } from '../../src/restore/staging-directory.ts'
@@ -55,7 +56,7 @@ it('a backup can be restored repeatedly, even one from a restored cluster or fro
   }
 })
 
-it('an admin token given to the restore replaces all other tokens', async () => {
+it('an admin token given to the restore replaces any number of other tokens, and enforces accounts', async () => {
   const { current } = await openStates(temporaryDirectory())
   const replay = new Replay(current, systemClock)
   const member = { id: '0000000000000001', name: 'n1', peer: '127.0.0.1:1' }
@@ -66,15 +67,34 @@ it('an admin token given to the restore replaces all other tokens', async () => 
   }
   const [first, second] = ['1', '2'].map((digit) => digit.repeat(64))
   expect(await restore(first)).toEqual([first])
-  expect(replay.auth.mode).toBe('permissive')
-  const shop = { account: 'admin', hash: '3'.repeat(64), note: '', createdAtMs: 0, ttlMs: 0 }
-  await replay.apply(
-    bootstrapEntries(current.meta, member, member.id, NOW_MS, [{ kind: 'token', id: '3'.repeat(16), token: shop }]),
-  )
-  expect(replay.auth.tokens.size).toBe(2)
+  expect(replay.auth.mode).toBe('enforce')
+  const tokens = Array.from({ length: 250 }, (_, at) => {
+    const hash = String(at).padStart(16, '0').padEnd(64, '3')
+    return {
+      kind: 'token',
+      id: hash.slice(0, 16),
+      token: { account: 'admin', hash, note: '', createdAtMs: 0, ttlMs: 0 },
+    }
+  })
+  await replay.apply(bootstrapEntries(current.meta, member, member.id, NOW_MS, tokens))
+  expect(replay.auth.tokens.size).toBe(251)
+  expect(await restore(first)).toEqual([first])
   expect(await restore(second)).toEqual([second])
   await replay.finish()
   await current.close()
+})
+
+it('an admin token enforces accounts although the catalog lists a store without accounts', async () => {
+  const node = { dataDir: temporaryDirectory(), name: 'n1', peer: '127.0.0.1:1', adminTokenHash: '1'.repeat(64) }
+  const staging = await StagingDirectory.open({ ...node, clock: systemClock, logger: pino({ level: 'silent' }) })
+  const states = await staging.openStates()
+  const replay = new Replay(states.current, systemClock)
+  const member = { id: '0000000000000001', name: 'n1', peer: '127.0.0.1:1' }
+  const row = { id: member.id, name: 'orders', version: 1, owner: member.id, phase: 'running', offset: 100 }
+  const stores = [{ ...row, machines: ['n1'], shards: 0, isOpen: true, bootstrap: null }]
+  const catalog = { ...EMPTY_CATALOG, version: 1, usedOffsets: [100], stores }
+  await replay.apply(bootstrapEntries(states.current.meta, member, member.id, NOW_MS, [], catalog))
+  expect(await staging.finish(states, replay)).toMatchObject({ isOpen: false, tokens: 1, stores: ['orders'] })
 })
 
 it.each([

@@ -28,6 +28,8 @@ export type ArchiveErrorCode =
   | 'NO_BACKUP'
   | 'SEVERAL_CLUSTERS'
   | 'AMBIGUOUS_TIME'
+  | 'BAD_REVISION'
+  | 'OLD_ACCESS'
   | 'DAMAGED'
   | 'MISSING_OBJECT'
   | 'NO_FOLDER'

@@ -4,6 +4,7 @@ import { promises as fs } from 'node:fs'
 import { readKeyFiles } from '../../backup/schedule/open-archive.ts'
 import { systemClock } from '../../system-clock.ts'
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
+import { isLoopback } from '../../server/config/addresses.ts'
 import { readAdminToken } from '../../server/config/admin-token.ts'
 import { asMachines, checkMembersDead, lostClustersOf } from '../../restore/lost-members.ts'
 import { findDistrusted } from '../../restore/distrusted-state.ts'
@@ -16,13 +17,7 @@ import { resolveSource, storeOfDirectory } from '../../restore/store-sources.ts'
 import { createLogger } from '../../server/observability/logger.ts'
 import { CorruptionError, DataDirectoryError } from '../../storage/errors.ts'
 import { StateCorruptionError, withoutAdvice } from '../../storage/state-db/format/errors.ts'
-import {
-  isArchive,
-  missingZoneWarnings,
-  planArchiveRestore,
-  type ArchivePlan,
-  type RestoreTargetOptions,
-} from './archive.ts'
+import { isArchive, planArchiveRestore, type ArchivePlan, type RestoreTargetOptions } from './archive.ts'
 import { verifyChecksums, logDestination, openBackup, reportFileError, toCommandFailure } from './backup.ts'
 import { restoreABackup, withVerifyProgress } from './recover.ts'
 import { checkRestorable, restoreStore, waitForRestored, type KnownTarget } from './restore-store.ts'
@@ -48,7 +43,6 @@ export interface RestoreOptions extends RestoreTargetOptions, CommonOptions {
   readonly from?: string
   readonly replace?: true
   readonly wait?: true
-  readonly adminTokenFile?: string
 }
 
 const targetStore = ({ store = MAIN_STORE }: RestoreOptions): string => store
@@ -255,7 +249,13 @@ function adminTokenHashOf({ adminTokenFile }: RestoreOptions): string | undefine
 
 const parseNames = (list: string | undefined): string[] => (list ?? '').split(',').filter((name) => name !== '')
 
-function nextSteps(options: RestoreOptions, { stores, id }: RestoreSummary): string {
+const isLocal = (address: string): boolean => isLoopback(address.replace(/^\[|\]?:\d+$/g, ''))
+
+const ACCESS_CHOICE =
+  'The restored cluster does not enforce accounts, so on a network address its nodes are not ready until you choose. ' +
+  'To enforce accounts, restore again with --admin-token-file. To give full access to anyone who can reach the nodes, start them with QUORATE_OPEN_ACCESS=yes\n'
+
+function nextSteps(options: RestoreOptions, { stores, id, isOpen }: RestoreSummary): string {
   const { name, peerAdvertise, wait } = options
   const store = targetStore(options)
   if (wait === true) return ''
@@ -267,7 +267,7 @@ function nextSteps(options: RestoreOptions, { stores, id }: RestoreSummary): str
       `If ${name} did not host ${store}, it takes the place of one of its machines.\n` +
       `It is complete when "${suggestedCommand(main, ['store', 'list', '--json'])}" shows ${store} as healthy with the id ${id}. If the cluster has no store ${store}, create it with "${suggestedCommand(main, ['store', 'create', store])}"\n`
     )
-  const start = `Start ${name} with this --data-dir. Start the other nodes with empty directories and --join ${peerAdvertise}\n`
+  const start = `Start ${name} with this --data-dir. Start the other nodes with empty directories and --join ${peerAdvertise}\n${isOpen && !isLocal(peerAdvertise) ? ACCESS_CHOICE : ''}`
   if (stores.length === 0) return start
   const missing = `${start}The data of these stores is not included: ${stores.join(', ')}.`
   if (options.copy === true) return `${missing} In the copy, drop, recreate and restore those that you need\n`
@@ -282,8 +282,7 @@ async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSumma
   const store = targetStore(options)
   for (const warning of outcome.warnings ?? []) await warn(io, options, warning)
   if (options.json === true) {
-    const warnings = outcome.warnings && [...missingZoneWarnings(options), ...outcome.warnings]
-    await writeJson(io, { dataDir, name, store, ...outcome, warnings })
+    await writeJson(io, { dataDir, name, store, ...outcome })
     return
   }
   const { clusterId, keys, revision, tokens, isOpen, reached } = outcome

@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { systemClock } from '../../../src/system-clock.ts'
+import type { AuthChange } from '../../../src/api/auth.ts'
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { encodeCommand, encodeEntry } from '../../../src/api/codec/command-codec.ts'
 import { NO_CONDITION, type Command } from '../../../src/api/commands.ts'
 import { ALL_KEYS } from '../../../src/api/ranges.ts'
@@ -116,6 +118,17 @@ export class TestSource implements BackupSource {
       this.contents.set(this.contents.size + 1, { ...content })
     }
     this.model.push({ revision: this.revision, atMs, content })
+  }
+
+  /** Also raises the cluster version, which accounts need. */
+  async changeAuth(changes: readonly AuthChange[]): Promise<void> {
+    const command: Command = { op: 'auth', isFirst: false, changes }
+    for (const one of [{ op: 'raise-version', version: CLUSTER_VERSION_MAX } as const, command]) {
+      const body = new ByteWriter()
+      encodeCommand(body, one)
+      const groups = [{ tag: { member: MEMBER, boot: 0, number: 0 }, body: body.finish() }]
+      await this.#append('normal', encodeEntry({ clusterTimeMs: this.clusterTimeMs(), groups }))
+    }
   }
 
   writeNoOp(): Promise<void> {

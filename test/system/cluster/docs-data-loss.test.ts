@@ -170,7 +170,7 @@ test('a store is replaced only by an intact backup, and is recovered from one ma
   await cluster.put(orders, 'n1', 'key', 'later')
 
   const replace = unrunBlock('operations/store-recovery', 'restore orders.backup')
-  for (const mistake of ['head -c -1 intact > orders.backup', 'quorate backup - > orders.backup']) {
+  for (const mistake of ['head -c -1 intact > orders.backup', 'quorate backup - --store main > orders.backup']) {
     await succeeds(sh(mistake))
     expect((await sh(replace)).code, mistake).not.toBe(0)
     expect(await values()).toEqual(['later', 'main'])

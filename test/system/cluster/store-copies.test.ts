@@ -64,22 +64,23 @@ it("a machine's stderr stays non-blocking after a store's process has exited", (
   expect(Number.parseInt(flags, 8) & constants.O_NONBLOCK).not.toBe(0)
 })
 
-it('a backup or export of main names the stores that it omits', async () => {
+it('a backup to a file saves main, and fails because of the other stores; an export names them', async () => {
   const file = join(temporaryDirectory(), 'saved')
-  for (const command of [
-    ['backup', file],
-    ['export', '--output', file],
-  ]) {
-    const { code, stdout, stderr } = await quorate(...command, '--json')
-    expect([code, JSON.parse(stdout).omittedStores]).toEqual([0, ['events', 'orders']])
-    expect(stderr).toMatch(/^warning: only the store main was saved, not events, orders\. .*--(all-stores|store)/)
-  }
-  expect((await quorate('backup', '-')).stderr).toContain('not events, orders')
+  const saved = await quorate('backup', file, '--json')
+  expect([saved.code, JSON.parse(saved.stdout).omittedStores]).toEqual([1, ['events', 'orders']])
+  expect(JSON.parse(saved.stderr).error.message).toMatch(
+    /not saved: events, orders\. .*directory or bucket.*--store main/,
+  )
+  await run(process.execPath, [BIN, 'backup', 'verify', file, '--quick'])
+  expect(await quorate('backup', '-')).toMatchObject({ code: 1, stdout: expect.stringMatching(/./) })
+  const { code, stdout, stderr } = await quorate('export', '--output', file, '--json')
+  expect([code, JSON.parse(stdout).omittedStores]).toEqual([0, ['events', 'orders']])
+  expect(stderr).toMatch(/^warning: only the store main was saved, not events, orders\. .*--store/)
   expect(await quorate('backup', file, '--store', 'main')).toMatchObject({ code: 0, stderr: '' })
   expect(await quorate('export', '--prefix', 'a')).toMatchObject({ code: 0, stderr: '' })
 })
 
-it('--all-stores saves every store with its own token, and names those that it could not save', async () => {
+it('a backup to a directory saves every store with its own token, and names those that it could not save', async () => {
   const [directory, tokens] = [temporaryDirectory(), temporaryDirectory()]
   const url = cluster.url(await cluster.ready('events'), 'n2')
   const { token } = (await callWhenAvailable('POST', `${url}/v1/auth/init`, { body: {} })).json
@@ -89,16 +90,13 @@ it('--all-stores saves every store with its own token, and names those that it c
   expect(partial.code).not.toBe(0)
   expect(partial.stdout).toMatch(/^main: .*\norders: .* 1 keys .*\n$/)
   expect(partial.stderr).toMatch(/error: these stores were not saved: events\n$/)
+  expect(await quorate('backup', `${directory}/plain/`)).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/^main: .*\norders: .*\n$/),
+  })
 
   writeFileSync(join(tokens, 'events.token'), token)
-  const { code, stdout, stderr } = await quorate(
-    'backup',
-    directory,
-    '--all-stores',
-    '--store-tokens',
-    tokens,
-    '--json',
-  )
+  const { code, stdout, stderr } = await quorate('backup', directory, '--store-tokens', tokens, '--json')
   expect([code, stderr]).toEqual([0, ''])
   const saved = stdout
     .trim()
@@ -111,7 +109,8 @@ it('--all-stores saves every store with its own token, and names those that it c
   for (const args of [
     ['-', '--all-stores'],
     [directory, '--all-stores', '--store', 'orders'],
-    [directory, '--store-tokens', tokens],
+    [directory, '--store-tokens', tokens, '--store', 'orders'],
+    [join(directory, 'file'), '--store-tokens', tokens],
   ])
     expect((await quorate('backup', ...args)).code, args.join(' ')).toBe(2)
   const atStore = ['backup', directory, '--all-stores', '--timeout', '60s', '--endpoints', cluster.url(orders, 'n2')]

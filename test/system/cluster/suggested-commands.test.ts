@@ -111,6 +111,6 @@ test('the advice after restoring a copy does not reach the original', async () =
   }
   await inOrders('backup', join(directory, 'orders.copy'))
   expect(await restore('orders', '--from', 'orders')).toContain('auth list --store main --endpoints URL_OF_THE_COPY"')
-  await inMain('backup', join(directory, 'main.copy'))
+  await inMain('backup', join(directory, 'main.copy'), '--store', 'main')
   expect(await restore('main')).toContain('orders. In the copy, drop')
 })
