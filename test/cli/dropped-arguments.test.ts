@@ -61,6 +61,8 @@ const SAMPLES = [
   'latin1',
   '8000',
   '8100',
+  'AES256',
+  'aws:kms',
 ]
 
 /** The samples that an option or an argument accepts. */

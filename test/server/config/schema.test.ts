@@ -10,7 +10,7 @@ import { readSettings } from '../../../src/server/config/sources.ts'
 const MESSAGES = {
   type: /must be (a string|a whole number)/,
   enum: /must be one of/,
-  pattern: /must be 1 to 64 letters/,
+  pattern: /must be (1 to 64 letters|AES256)/,
   minLength: /must not be empty/,
   maxLength: /must have at most/,
   minimum: /must be at least/,
