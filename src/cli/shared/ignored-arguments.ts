@@ -98,7 +98,7 @@ const MODES: readonly CommandMode[] = [
   {
     text: 'without an s3:// URL',
     isChosen: ({ backupTo }, place) => !isBucket(place ?? String(backupTo)),
-    ignores: '--backup-region --backup-endpoint',
+    ignores: '--backup-region --backup-endpoint --backup-sse',
   },
 ]
 

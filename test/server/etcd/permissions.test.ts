@@ -14,7 +14,7 @@ let member
 const tokens = {}
 
 async function setRole(name, role) {
-  await admin.auth.change({ roles: { [name]: role }, accounts: { [name]: { roles: [name] } } })
+  await admin.auth.change({ roles: { [name]: role }, all: true, accounts: { [name]: { roles: [name] } } })
   tokens[name] ??= (await admin.auth.createToken(name)).token
 }
 

@@ -11,7 +11,7 @@ const ask = (...request) => fixture.ask(...request)
 /** Creates an account with one role that has these grants, and returns its token. */
 async function accountWith(name, role) {
   const made = await ask('POST', '/v1/auth', {
-    body: { roles: { [name]: role }, accounts: { [name]: { roles: [name] } } },
+    body: { roles: { [name]: role }, all: true, accounts: { [name]: { roles: [name] } } },
   })
   expect(made).toMatchObject({ status: 200 })
   return fixture.tokenOf(name)

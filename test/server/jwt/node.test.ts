@@ -45,7 +45,7 @@ async function start(adminTokenOf = async (_issuer) => TOKEN) {
     return client
   }
   const admin = clientWith({ token: adminToken })
-  await admin.auth.change({ roles: { app: ROLE }, accounts: { 'app.web': { roles: ['app'] } } })
+  await admin.auth.change({ roles: { app: ROLE }, all: true, accounts: { 'app.web': { roles: ['app'] } } })
   const send = async (token, method, path, { body, headers } = {}) =>
     fetch(url + path, {
       method,

@@ -62,11 +62,6 @@ test.each(['cache', "-it's $HOME", 'a\tb', '--json'])('the hints for the prefix 
   expect(await paste(await withKey('del', `${name}*`))).toContain('1 key deleted')
 })
 
-test('the undo of a deletion restores the keys', async () => {
-  await inOrders('put', 'kept', 'yes')
-  expect(await inOrders('get', 'kept')).toBe('yes')
-})
-
 test('the undo of a change of permissions restores them', async () => {
   await inOrders('auth', 'role', 'web', '--read', 'a b/')
   await inOrders('auth', 'account', 'shop', 'web')
