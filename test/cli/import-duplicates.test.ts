@@ -29,5 +29,10 @@ it('never accepts two values for a key, and rejects nothing else that is short o
 })
 
 it('forgets nothing once the input is unsorted', () => {
-  expect(outcomeOf([...'bacdefa'].map((key) => [key, '1']), 2)).toBe('accepted')
+  expect(
+    outcomeOf(
+      [...'bacdefa'].map((key) => [key, '1']),
+      2,
+    ),
+  ).toBe('accepted')
 })

@@ -125,11 +125,10 @@ describe('an empty variable never means every key', () => {
     expect([response.status, (await response.json()).detail]).toEqual([400, expect.stringContaining('set all to true')])
   })
 
-  it.each([
-    remove('"prefix":"","all":true'),
-    remove('"all":true'),
-    ['POST', '/v1/auth', `{${grant},"all":true}`],
-  ])('unless it has all, as in %s %s %s', async (...request) => expect((await send(...request)).status).toBe(200))
+  it.each([remove('"prefix":"","all":true'), remove('"all":true'), ['POST', '/v1/auth', `{${grant},"all":true}`]])(
+    'unless it has all, as in %s %s %s',
+    async (...request) => expect((await send(...request)).status).toBe(200),
+  )
 
   it('in a role', async () => {
     expect(await quorate('auth role web --read a/ --write=')).toMatchObject(ends(2, /pass --write-all/))
@@ -196,7 +195,9 @@ describe('import', () => {
 
   it('accepts an empty export of etcd, equal duplicates, and different ones that it skips', async () => {
     expect((await importOf('{"header":{"cluster_id":1,"revision":"2"}}')).stdout).toMatch(/^0 keys/)
-    const entries = ['in/a 1', 'out 1', 'in/a 1', 'out 2'].map((text) => text.replace(/(.+) (.)/, '{"key":"$1","value":"$2"}'))
+    const entries = ['in/a 1', 'out 1', 'in/a 1', 'out 2'].map((text) =>
+      text.replace(/(.+) (.)/, '{"key":"$1","value":"$2"}'),
+    )
     expect(await importOf(entries.join('\n'), '--prefix in/')).toMatchObject(ends(0, /^$/))
   })
 })

@@ -17,7 +17,12 @@ const clientOf = (account) => new Client({ endpoints: url, token: tokens[account
 
 async function createAccount(name, role = { grants: [{ prefix: '', allow: ['read', 'write', 'lock'] }] }) {
   await using admin = clientOf('admin')
-  await admin.auth.change({ mode: 'enforce', roles: { [name]: role }, all: true, accounts: { [name]: { roles: [name] } } })
+  await admin.auth.change({
+    mode: 'enforce',
+    roles: { [name]: role },
+    all: true,
+    accounts: { [name]: { roles: [name] } },
+  })
   tokens[name] = (await admin.auth.createToken(name)).token
 }
 

@@ -40,7 +40,11 @@ export async function checkSlash(
 }
 
 /** Throws if a name in --except matches no key that exists, or that has existed since then. */
-export async function checkExcluded(context: CommandContext, target: HistoryCommandTarget, since: Moment): Promise<void> {
+export async function checkExcluded(
+  context: CommandContext,
+  target: HistoryCommandTarget,
+  since: Moment,
+): Promise<void> {
   if ((await isKnown(context, target, since)) !== false) return
   await checkSlash(context, target, since, '--except ')
   const name = displayBytes('key' in target ? target.key : target.prefix)
