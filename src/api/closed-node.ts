@@ -8,11 +8,11 @@ export function closedText(store: string = MAIN_STORE): string {
     store === MAIN_STORE
       ? [
           'the cluster',
-          'start it with --admin-token-file, or run "quorate auth mode enforce" if you have an admin token',
+          'run "quorate auth mode enforce" with an admin token or, if there are no accounts yet, start it with --admin-token-file',
         ]
       : [
           `the store ${store}`,
-          `run "quorate auth mode enforce --store ${store}" with a token from "quorate auth rescue --store ${store}"`,
+          `run "quorate auth mode enforce --store ${store}" with its admin token (if it has none, see "quorate auth rescue --help")`,
         ]
   return (
     `serves only admin tokens, because it listens on a network address, and ${subject} does not enforce accounts. ` +

@@ -35,9 +35,9 @@ export function durationPattern(): string {
 }
 
 /**
- * Parses a duration such as `300ms`, `1.5h`, `1h30m`, `2 days` or `an hour`, ignoring case except in `6M`. Returns whole
- * milliseconds, or undefined if the text is invalid or too large to be exact. A nonzero duration is never rounded down
- * to zero.
+ * Parses a duration such as `300ms`, `1.5h`, `1h30m`, `2 days` or `an hour`, ignoring case except in `6M`. Returns
+ * whole milliseconds, or undefined if the text is invalid or too large to be exact. A nonzero duration is never rounded
+ * down to zero.
  * @param defaultUnitMs The unit of a bare integer. If it is omitted, a unit is required.
  */
 export function parseDurationMs(text: string, defaultUnitMs?: number): number | undefined {

@@ -1,5 +1,5 @@
 // Inspects and reopens the file descriptors of this process.
-import { constants, fstatSync, openSync, readlinkSync, readSync, statSync, type BigIntStats } from 'node:fs'
+import { constants, fstatSync, openSync, readSync, statSync, type BigIntStats } from 'node:fs'
 
 /**
  * Use it for every descriptor that may be a pipe or a socket. Without `bigint`, Node.js 20 and 22.12 leave the result
@@ -13,15 +13,6 @@ export function isNullDevice(fd: number): boolean {
   return (
     found.isCharacterDevice() && found.rdev === statSync('/dev/null', { bigint: true, throwIfNoEntry: false })?.rdev
   )
-}
-
-/** Returns undefined if the system does not expose the path. */
-export function pathOfDescriptor(fd: number): string | undefined {
-  try {
-    return readlinkSync(`/proc/self/fd/${fd}`)
-  } catch {
-    return undefined
-  }
 }
 
 /**

@@ -30,6 +30,7 @@ export function childConfig(
     // The machine waits before it stops its children.
     shutdownDelayMs: 0,
     adminTokenHash: bootstrap?.adminTokenHash ?? undefined,
+    adminTokenProblem: undefined,
     auditFile: auditFile && withInfix(auditFile, name),
     // The cluster id is new, so an unreachable destination need not delay the bootstrap.
     backup: backup && { ...backup, foundsEmpty: true },

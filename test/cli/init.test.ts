@@ -72,7 +72,7 @@ describe('the first run', () => {
     })
     expect(config.listen.host === '::').toBe(altName.startsWith('DNS'))
     const certificate = new X509Certificate(read('n1/node.pem'))
-    expect(certificate).toMatchObject({ subjectAltName: altName, ca: false })
+    expect(certificate).toMatchObject({ subjectAltName: `${altName}, IP Address:10.0.0.2`, ca: false })
     expect(certificate.verify(new X509Certificate(read('ca.pem')).publicKey)).toBe(true)
     expect(certificate.checkPrivateKey(createPrivateKey(read('n1/node.key')))).toBe(true)
   })

@@ -41,7 +41,8 @@ it('a member without room keeps serving, says why, and is repaired soon after it
 
 it.each([
   ['EIO', 'NOT_READY', false],
-  ['ENOSPC', 'ENOSPC', true],
+  ['ENOSPC', 'NO_SPACE', true],
+  ['Unknown system error -122', 'NO_SPACE', true],
 ])('a backup whose copy fails with %s reports %s', async (cause, code, keepsFiles) => {
   const cluster = await MemoryCluster.started(1)
   onTestFinished(() => cluster.close())

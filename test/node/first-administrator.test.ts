@@ -11,15 +11,22 @@ const UPGRADES = [
   ...['auto', 'manual'].flatMap((mode) => [undefined, ...VERSIONS].map((foundedVersion) => ({ mode, foundedVersion }))),
 ]
 
-function prepare({ accounts = [], stores = [], clusterVersion = SECURITY_VERSION, upgrade }) {
+function prepare({
+  mode = 'enforce',
+  hash = HASH,
+  accounts = [],
+  stores = [],
+  clusterVersion = SECURITY_VERSION,
+  upgrade,
+}) {
   const store = {
-    auth: { accounts: new Set(accounts), tokens: new Map([['id', { hash: HASH }]]) },
+    auth: { mode, accounts: new Set(accounts), tokens: new Map([['id', { hash }]]) },
     coordination: { catalog: { stores } },
     store: { meta: { clusterVersion } },
   }
   const submitted = []
   const submit = ({ changes, isFirst }, _, done) => submitted.push({ mode: changes.at(-1).mode, isFirst, done })
-  const logger = { debug() {}, error: vi.fn() }
+  const logger = { debug() {}, warn: vi.fn(), error: vi.fn() }
   return { first: new FirstAdministrator(HASH, { upgrade }, { logger }, store, { submit }), submitted, logger }
 }
 
@@ -58,4 +65,18 @@ it('makes one attempt at a time, and another after a failure', async () => {
   submitted[0].done(new QuorateError('NO_LEADER', 'There is no leader.'))
   await expect.poll(() => (first.check(true), submitted.length)).toBe(2)
   expect(logger.error).not.toHaveBeenCalled()
+})
+
+it.each([
+  ['enforce', HASH, true, []],
+  ['enforce', 'other', true, ['is not valid']],
+  ['enforce', 'other', false, []],
+  ['permissive', HASH, false, ['does not enforce']],
+  ['off', 'other', false, ['is not valid', 'does not enforce']],
+])('with accounts in the mode %s, the token %s and leadership %s, it warns once: %j', (mode, hash, isLeader, texts) => {
+  const { first, logger } = prepare({ accounts: ['admin'], mode, hash })
+  first.check(isLeader)
+  expect(logger.warn).toHaveBeenCalledTimes(isLeader ? texts.length : 0)
+  for (let round = 0; round < 20; round++) first.check(isLeader)
+  expect(logger.warn.mock.calls).toEqual(texts.map((text) => [{}, expect.stringContaining(text)]))
 })

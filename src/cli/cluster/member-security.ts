@@ -1,6 +1,7 @@
 // Finds the settings with which a new member is at least as strict as every existing one, accepts the same logins, and
 // prefers the same leaders.
 import { ClientError, type ClusterStatus } from '../../client/index.ts'
+import { CommandFailure, EXIT } from '../shared/output.ts'
 import { readDiagnostics } from '../shared/read-route.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import type { CommandContext } from '../shared/run-command.ts'
@@ -34,6 +35,16 @@ export async function memberSecurity(
   const members = diagnostics?.members ?? []
   const isAssumed = members.length < cluster.members.filter(({ reachable }) => reachable !== false).length
   const isSet = (flag: string): boolean => members.some(({ settings }) => (settings[flag] ?? 'none') !== 'none')
+  if (
+    self !== undefined &&
+    self.mode !== 'off' &&
+    members.some(({ settings }) => settings['peer-secret-file'] === 'none')
+  )
+    throw new CommandFailure(
+      'CONFLICT',
+      EXIT.notApplied,
+      'a cluster with accounts admits new members only if it has a peer secret; first restart all nodes with the same --peer-secret-file',
+    )
   const mayBeRequired = isAssumed && context.endpoints.every(isHttps)
   return {
     hasCertificate: mayBeRequired || isSet('tls') || cluster.members.some(({ url }) => isHttps(url)),

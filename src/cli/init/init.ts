@@ -150,6 +150,8 @@ async function filesOf(
       .map(([name, value]) => `export ${name}=${shellQuote(value)}\n`)
       .join(''),
   })
+  // A machine relays TLS to the stores that it does not host, so a client may receive any machine's certificate.
+  const hosts = plan.machines.map(({ host }) => host)
   for (const machine of plan.machines) {
     const { name, host } = machine
     if (OWN_FILES.has(name.toLowerCase()))
@@ -158,7 +160,7 @@ async function filesOf(
     const own = join(directory, name)
     const keyFile = join(own, 'node.key')
     const { cert, key } = await authority
-      .issue({ name, hosts: [host], key: readIfPresent(keyFile) })
+      .issue({ name, hosts: [...new Set([host, ...hosts])], key: readIfPresent(keyFile) })
       .catch((error: unknown) => {
         throw usageError(`${keyFile} cannot be certified (${messageOf(error)}); delete it to get a new key`)
       })

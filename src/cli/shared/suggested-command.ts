@@ -14,11 +14,14 @@ export type ConnectionFlags = Partial<Pick<CommonOptions, 'endpoints' | 'store' 
 const FOR_CLUSTER = /^(?:store |member (?:add|replace|remove|promote|demote)|upgrade finish|backup .*--all-stores)/
 /** These commands read files. They accept --store, but no other connection flag. */
 const FOR_FILES = /^(?:backup (?:list|verify)|restore|recover)\b/
+/** These commands create a token, and reject --token-file. */
+const WITHOUT_TOKEN = /^auth (?:init|rescue)\b/
 
 /** `words` follow `quorate`. `store` is the store to reach, if it is not that of the current command. */
 export function suggestedCommand(current: ConnectionFlags, words: readonly string[], store = current.store): string {
   const { endpoints = DEFAULT_ENDPOINTS, store: ownStore = MAIN_STORE } = current
-  const isForCluster = FOR_CLUSTER.test(words.join(' '))
+  const line = words.join(' ')
+  const isForCluster = FOR_CLUSTER.test(line)
   // Even `main` is named if it was given, because it may have overridden QUORATE_STORE.
   const target = isForCluster ? undefined : store
   const connection = {
@@ -27,9 +30,12 @@ export function suggestedCommand(current: ConnectionFlags, words: readonly strin
     '--cert': shownFile(current.cert),
     '--key': shownFile(current.key),
     // Each store has its own tokens.
-    '--token-file': (target ?? MAIN_STORE) === ownStore ? shownFile(current.tokenFile) : undefined,
+    '--token-file':
+      (target ?? MAIN_STORE) === ownStore && !WITHOUT_TOKEN.test(line) ? shownFile(current.tokenFile) : undefined,
   }
-  const flags = Object.entries({ '--store': target, ...(!FOR_FILES.test(words.join(' ')) && connection) })
+  // A rescue of `main` uses only the peer port.
+  const connects = !FOR_FILES.test(line) && !(line.startsWith('auth rescue') && (target ?? MAIN_STORE) === MAIN_STORE)
+  const flags = Object.entries({ '--store': target, ...(connects && connection) })
   const namesMachines = isForCluster && words[0] === 'member' && ownStore !== MAIN_STORE
   return [
     'quorate',

@@ -123,7 +123,15 @@ describe('a peer secret that others could know', () => {
       'prod-${NAME:-x}',
       '$NAME',
     ].map((text) => [text, 'text that no shell has expanded']),
-    [import.meta.filename, 'the path of a file'],
+    ['change-me-this-default-is-public # TODO', 'a published example'],
+    ...['# generate one', 'openssl rand -hex 32', '{{ peer_secret }}', '<your-secret>'].map((text) => [
+      text,
+      'a placeholder',
+    ]),
+    ...[import.meta.filename, 'README.md', '/etc/absent/peer-secret', './absent', '~/absent'].map((text) => [
+      text,
+      'the path of a file',
+    ]),
   ])('%s is valid only as the other secret', (secret, reason) => {
     const path = fileWith(`${secret}\n`)
     for (const env of [{ QUORATE_PEER_SECRET: secret }, { QUORATE_PEER_SECRET_FILE: path }])
@@ -138,7 +146,7 @@ describe('a peer secret that others could know', () => {
     const prng = new Prng('passwords')
     const character = () => String.fromCharCode(33 + prng.below(94))
     const passwords = Array.from({ length: 200 }, () => Array.from({ length: 32 }, character).join(''))
-    for (const secret of [...passwords, '$2b$12$abcdefghijklmnopqrstuv', import.meta.dirname])
+    for (const secret of [...passwords, '$2b$12$abcdefghijklmnopqrstuv', '/Zm9v/YmFyYmF6cXV4', 'node_modules'])
       expect(load({ QUORATE_PEER_SECRET: secret }).config.peerSecret).toBe(secret)
   })
 })

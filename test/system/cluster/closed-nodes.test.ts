@@ -137,6 +137,16 @@ test('a closed store fails ?stores even after --store-wait, but leaves main read
   expect((await call('GET', `${url}/readyz`)).status).toBe(200)
 })
 
+test('a missing admin token file stops a node only while the cluster has no accounts', async () => {
+  await (await restart('n2', ['--admin-token-file', at('deleted')])).ready()
+  const open = await RealCluster.start({ nodes: 1 })
+  onTestFinished(() => open.close())
+  const [node] = open.nodes
+  await node.stop('SIGTERM')
+  expect(await node.start(['--admin-token-file', at('deleted')]).exit()).toBe(2)
+  expect(node.output).toContain('--admin-token-file cannot be read')
+})
+
 test('without a peer secret, a cluster with accounts admits no new member', async () => {
   const local = await RealCluster.start({ nodes: 1 })
   onTestFinished(() => local.close())
@@ -145,6 +155,8 @@ test('without a peer secret, a cluster with accounts admits no new member', asyn
   expect(early).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('There is no administrator yet') })
   expect((await run(['auth', 'init', ...endpoints])).exitCode).toBe(0)
 
+  const printed = await run(['member', 'add', 'guest', ...endpoints])
+  expect(printed).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('only if it has a peer secret') })
   const guest = (await local.newcomer('guest')).start()
   await until('the join is rejected', () => guest.output.includes('admits new members only if it has a peer secret'))
   expect(JSON.parse((await local.nodes[0].http('GET', '/v1/cluster')).text).members).toHaveLength(1)
