@@ -177,6 +177,7 @@ it.each([
 
 it('accepts correct use, defaults or variables', async () => {
   vi.stubEnv('QUORATE_STORE', 'other').stubEnv('QUORATE_CA_FILE', 'ca.pem').stubEnv('ETCDCTL_USER', 'root')
+  vi.stubEnv('QUORATE_CI', 'true').stubEnv('QUORATE_KEY', 'config/a')
   for (const line of [
     ...callsWith((name) => name).flatMap(([words, exitCode]) => (exitCode === 0 ? [words] : [])),
     'import a --note=--dry-run --store orders',

@@ -20,7 +20,8 @@ export function checkDroppedArguments(program: Command, argv: readonly string[])
 
 /** With QUORATE_ENDPOINT instead of QUORATE_ENDPOINTS, a command would use the local cluster. */
 function variableError(command: Command): string | undefined {
-  for (const option of command.options) {
+  // A script may well keep the name of a key in QUORATE_KEY.
+  for (const option of command.options.filter(({ long }) => long !== '--key')) {
     const isUnset = (command.getOptionValueSource(option.attributeName()) ?? 'default') === 'default'
     const misspelt = isUnset && option.envVar !== undefined ? misspellingOf(option.envVar, process.env) : undefined
     if (misspelt !== undefined)

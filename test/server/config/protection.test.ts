@@ -47,6 +47,8 @@ describe('an unknown variable', () => {
     ['DATA_DIR_PATH', 'DATA_DIR'],
     ['LISTENN', 'LISTEN'],
     ['ZOEN', 'ZONE'],
+    ['ZONES', 'ZONE'],
+    ['TSL', 'TLS'],
     ['ADVERTIZES', 'ADVERTISE'],
     ['PEER_LISTEM', 'PEER_LISTEN'],
     ['TLS_CA', undefined],
@@ -62,12 +64,20 @@ describe('an unknown variable', () => {
     expect(load({ [`QUORATE_${name}`]: '' }).warnings).toEqual([`${unknown} and is ignored`])
   })
 
-  it.each(['FUTURE_SETTING', 'VERSION', 'HOME', 'IMAGE', 'AUTHOR', 'KEYV_PREFIX', 'CACHE', 'PORT', 'LISTEN_BACKLOG'])(
-    'QUORATE_%s only causes a warning',
-    (name) => {
-      expect(load({ [`QUORATE_${name}`]: '1' }).warnings).toEqual([expect.stringMatching(/ and is ignored$/)])
-    },
-  )
+  it.each([
+    'FUTURE_SETTING',
+    'TTS',
+    'VERSION',
+    'HOME',
+    'IMAGE',
+    'AUTHOR',
+    'KEYV_PREFIX',
+    'CACHE',
+    'PORT',
+    'LISTEN_BACKLOG',
+  ])('QUORATE_%s only causes a warning', (name) => {
+    expect(load({ [`QUORATE_${name}`]: '1' }).warnings).toEqual([expect.stringMatching(/ and is ignored$/)])
+  })
 
   it('is accepted silently if it belongs to another command, to Kubernetes or to another program', () => {
     const env = { QUORATE_TOKEN: 'x', QUORATE_KEY_FILE: 'x', QUORATE_FENCE: 'x', OTHER_TOKEN: 'x' }

@@ -217,7 +217,7 @@ export class Machine {
     members: () => this.members,
     links: () => this.members,
     authMode: () => this.authMode,
-    readiness: () => ({ ok: true }),
+    operability: () => ({ ok: true }),
     nodeInfo: () => ({ name: 'n1', leaderName: 'n1', clusterVersion: CLUSTER_VERSION_MAX }),
     inspect: (_options, look, done) => {
       if (this.readFailure !== undefined) return done(this.readFailure)
