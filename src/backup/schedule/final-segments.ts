@@ -13,12 +13,13 @@ interface SegmentWriter {
   readonly archive: Archive
   readonly surveyor: ChainSurveyor
   readonly history: HistoryCheck
+  readonly onWritten: () => void
   readonly preambleOf: (copy: LogCopy, after: number) => Preamble
 }
 
 /** Rejects with the reason if the archive cannot be continued. */
 export async function writeFinalSegments(cluster: string, writer: SegmentWriter): Promise<void> {
-  const { source, archive, surveyor, history, preambleOf } = writer
+  const { source, archive, surveyor, history, onWritten, preambleOf } = writer
   const survey = await surveyor.survey(cluster)
   if (survey === undefined) throw new Error('there is no complete base backup yet')
   if (survey.end < source.lastPurgeIndex()) throw new Error('no base backup has been completed since the last purge')
@@ -41,6 +42,7 @@ export async function writeFinalSegments(cluster: string, writer: SegmentWriter)
   if (copy === 'compacted') copy = missing
   while (typeof copy === 'object') {
     const { last } = await archive.writeLog(preambleOf(copy, copy.entries[0]!.index - 1), copy.entries)
+    onWritten()
     copy = await source.copyLog(last)
   }
 }

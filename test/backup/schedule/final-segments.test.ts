@@ -64,3 +64,48 @@ it.each([
   expect(await stop(bucket, await open())).toEqual([expect.stringContaining(reason)])
   expect([...bucket.objects.keys()]).toEqual(names)
 })
+
+/** Makes each segment hold one entry. */
+function withSmallSegments(source) {
+  const copyLog = source.copyLog.bind(source)
+  source.copyLog = async (index) => {
+    const copy = await copyLog(index)
+    return typeof copy === 'object' ? { ...copy, entries: copy.entries.slice(0, 1) } : copy
+  }
+  return source
+}
+
+const lastIndexIn = async (bucket) => (await new Archive(bucket.direct, undefined).logs(CLUSTER)).at(-1)?.last
+
+it('the writer archives a burst before its interval has passed, but not a single segment', async () => {
+  const [bucket, source] = [new Bucket(), withSmallSegments(await sourceOf('ab'))]
+  const writer = new SchedulerHarness(source, new Archive(bucket.direct, undefined))
+  await writer.pass(11_500)
+  const before = await lastIndexIn(bucket)
+  await source.write({ c: 'c' })
+  await writer.pass(2_000)
+  expect(await lastIndexIn(bucket)).toBe(before)
+  await source.write({ d: 'd' })
+  await writer.pass(2_000)
+  expect(await lastIndexIn(bucket)).toBe(4)
+  await writer.scheduler.close()
+})
+
+it.each([
+  [10_000, undefined],
+  [2_000, expect.stringContaining('the time ran out')],
+])('a slow destination may take longer than a silent one, up to %i ms in all', async (totalMs, failure) => {
+  const [bucket, source] = [await bucketOf('ab'), withSmallSegments(await sourceOf('abcdefg'))]
+  source.hasDuty = false
+  const archive = new Archive(bucket.direct, undefined)
+  const harness = new SchedulerHarness(source, archive)
+  await harness.scheduler.close()
+  const writeLog = archive.writeLog.bind(archive)
+  archive.writeLog = async (...segment) => {
+    harness.clock.advance(600)
+    harness.signal.throwIfAborted()
+    return writeLog(...segment)
+  }
+  expect(await harness.scheduler.finish(1_000, totalMs).catch(({ message }) => message)).toEqual(failure)
+  expect([harness.warnings, await lastIndexIn(bucket)]).toEqual([[], failure === undefined ? 7 : 5])
+})

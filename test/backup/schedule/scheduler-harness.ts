@@ -18,6 +18,8 @@ export class SchedulerHarness {
   readonly warnings: string[] = []
   /** Error of the simulated wall clock. */
   aheadMs = 0
+  /** The signal with which a stopping scheduler has opened the destination again. */
+  signal
   #working = 0
 
   /** @param startMs The initial time of the clock, to continue after another harness. */
@@ -51,6 +53,10 @@ export class SchedulerHarness {
         logger: { debug() {}, info() {}, warn: note, error: note },
         clock: this.clock,
         timeOfDay: () => this.#date(),
+        reopen: async (signal) => {
+          this.signal = signal
+          return archive.backend
+        },
       },
     )
     this.scheduler.start()
