@@ -218,9 +218,9 @@ test('skips oversized values, and splits large transactions', async () => {
   expect(Object.keys(await content('large/'))).toHaveLength(128 - 39 + 2)
   const long = 'k'.repeat(4_090)
   await put(long, 'x')
-  expect(await once('kkk', '--to-prefix', 'long/long/')).toMatchObject({
+  expect(await once('kkk', '--to-prefix', 'long/long-')).toMatchObject({
     stderr: expect.stringMatching(
-      /^warning: .*\nskipped: long\/long\/k+…: the key has 4097 bytes; the limit is 4096\n$/,
+      /^warning: .*\nskipped: long\/long-k+…: the key has 4097 bytes; the limit is 4096\n$/,
     ),
     exitCode: 1,
   })
@@ -361,7 +361,7 @@ test('verifies etcd against its CA, and presents a client certificate', async ()
   const [cert, key] = Object.entries(await authority.issue({ name: 'n4', hosts: ['127.0.0.1'] })).map((one) =>
     saved(...one),
   )
-  const flags = { 'tls-cert': cert, 'tls-key': key, 'tls-client-ca': ca }
+  const flags = { 'tls-cert': cert, 'tls-key': key, 'tls-client-ca': ca, tls: 'accept' }
   const { port, open } = await openNode({ name: 'n4', 'initial-cluster': 'n4=127.0.0.1:7701', ...flags })
   await open().call('KV/Put', { key: bytes('tls/a'), value: bytes('1') })
   const copied = (...args) => once('tls/', '--from-etcd', `https://127.0.0.1:${port}`, ...args)

@@ -31,7 +31,7 @@ it('never accepts two values for a key, and rejects nothing else that is short o
 it('forgets nothing once the input is unsorted', () => {
   expect(
     outcomeOf(
-      [...'bacdefa'].map((key) => [key, '1']),
+      Array.from('bacdefa').map((key) => [key, '1']),
       2,
     ),
   ).toBe('accepted')

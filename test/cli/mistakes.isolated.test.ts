@@ -104,9 +104,10 @@ it.each(['backup-keep', 'history-age'])('--%s needs a unit that cannot mean mont
   for (const value of ['6m', '6MIN', '1H30M']) expect(configWith({ [name]: value }).warnings).toEqual([])
 })
 
+const send = (method, path, body) => fetch(`http://${process.env.QUORATE_ENDPOINTS}${path}`, { method, body })
+const remove = (fields) => ['POST', '/v1/txn', `{"if":[{"key":"none","version":1}],"then":[{"delete":{${fields}}}]}`]
+
 describe('an empty variable never means every key', () => {
-  const send = (method, path, body) => fetch(`http://${process.env.QUORATE_ENDPOINTS}${path}`, { method, body })
-  const remove = (fields) => ['POST', '/v1/txn', `{"if":[{"key":"none","version":1}],"then":[{"delete":{${fields}}}]}`]
   const grant = '"roles":{"wide":{"grants":[{"prefix":"","allow":["read"]}]}}'
 
   it.each(['del --prefix=', 'del --from=', 'del --from= --to m', 'del --from a --to=', 'del --from AA --key64'])(
@@ -116,6 +117,7 @@ describe('an empty variable never means every key', () => {
 
   it.each([
     ['DELETE', '/v1/kv?prefix='],
+    ['DELETE', '/v1/kv?prefix=&all='],
     ['DELETE', '/v1/kv?from=%00&all=false'],
     remove('"prefix":""'),
     ['POST', '/v1/revert', '{"prefix":"","to":"r1"}'],
@@ -131,6 +133,7 @@ describe('an empty variable never means every key', () => {
   )
 
   it('in a role', async () => {
+    expect(await quorate('auth role web --remove')).toMatchObject(ends(2, /no role named web/))
     expect(await quorate('auth role web --read a/ --write=')).toMatchObject(ends(2, /pass --write-all/))
     expect(await quorate('auth role web --read a/*')).toMatchObject(ends(2, /omit the \*/))
     expect(await quorate('auth role web --read a/ --write-all')).toMatchObject({ stdout: 'web set\n', exitCode: 0 })
@@ -158,18 +161,23 @@ it('get sends no control sequence to a terminal, and the exact bytes to a pipe',
   await quorate('put binary -', { stdin: Buffer.of(0x9b, 0xff) })
   expect((await quorate('get escapes')).stdout).toBe(value)
   expect((await quorate('get escapes', { isTTY: true })).stdout).toBe('\\x1b]0;title\\x07\\x9b2J\\x0dover\r\n\té👩‍💻\n')
+  for (const line of ['get escapes --json', 'get --prefix escapes --json']) {
+    const { stdout } = await quorate(line)
+    expect([JSON.parse(stdout).value, stdout.includes('\u009b')]).toEqual([value, false])
+  }
   expect((await quorate('get binary', { isTTY: true })).stdout).toBe('base64url:m_8\n')
 })
 
-describe('import', () => {
-  const importOf = (text, flags = '') => {
-    writeFileSync('input', text)
-    return quorate(`import input --dry-run ${flags}`.trim())
-  }
+const importOf = (text, flags = '') => {
+  writeFileSync('input', text)
+  return quorate(`import input --dry-run ${flags}`.trim())
+}
 
+describe('import', () => {
   it.each([
     ['draft', 'live/', /double slash/],
     ['draft/', 'live', /lose that slash/],
+    ['other/', 'live/', /no key of the input has the prefix/],
     ['draft/', 'café', /lose that slash/],
   ])('rejects the renaming of %s to %s', async (from, to, text) => {
     expect(await importOf('{"draft/a":"1"}', `--from-prefix=${from} --to-prefix=${to}`)).toMatchObject(ends(2, text))
@@ -188,6 +196,7 @@ describe('import', () => {
     ['{"header":{"title":"Shop"}}', /"header" must be .* --nested/],
     ['{"header":{"revision":3},"language":"en"}', /--nested/],
     ['{"language":"en","kvs":[]}', /--nested/],
+    ['{"key":"abc","host":"h"}', /--nested/],
     ['{\n  "cert": "A",\n  "key": "B"\n}', /member named "key".*--nested/],
     ['{"key":"a","value":"1"}\n{"key":"b","value":"1"}\n{"key":"a","value":"2"}', /key a .* different values/],
     ['[{"key":"a","value":"1"},{"key64":"YQ","value":"2"}]', /key a .* different values/],

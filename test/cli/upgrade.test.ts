@@ -134,11 +134,12 @@ describe('upgrade status', () => {
   })
 })
 
+const finish = (members, result, ...flags) => {
+  cluster.script(statusOf(2, members), result, problem('NOT_FOUND'))
+  return upgrade('finish', '--timeout', '5s', ...flags)
+}
+
 describe('upgrade finish', () => {
-  const finish = (members, result, ...flags) => {
-    cluster.script(statusOf(2, members), result, problem('NOT_FOUND'))
-    return upgrade('finish', '--timeout', '5s', ...flags)
-  }
   const FINISHED = json(200, { clusterVersion: 2 })
 
   test('prints the new cluster version, and accepts --without names separated by spaces or commas', async () => {

@@ -227,11 +227,11 @@ it.each([
   const [first, second] = await freePorts(2)
   const old = await start('n2', 'n2', second, { 'initial-cluster': `n2=127.0.0.1:${second}` })
   await quorate(old, 'put', 'a', 'secret')
-  await quorate(old, 'purge', 'inherited')
+  await quorate(old, 'purge', 'inherited', '--force')
   await quorate(old, 'backup', join(root, 'backup'))
   // The lost cluster completes a purge at an index that the restored one does not reach.
   for (let count = 0; count < 50; count++) expect(await put(old, 'not in the backup')).toBe(true)
-  await quorate(old, 'purge', 'later')
+  await quorate(old, 'purge', 'later', '--force')
   await closeAll()
   const retired = await retireDirectory(join(root, 'n2'))
   await restore('backup', 'n1', first, 'n2')

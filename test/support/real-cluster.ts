@@ -144,7 +144,7 @@ function startProcess(
 }
 
 function withLastFlags(args: readonly string[]): string[] {
-  const isReplaced = (at: number): boolean => args[at]?.startsWith('--') === true && args.includes(args[at]!, at + 1)
+  const isReplaced = (at: number): boolean => args[at]?.startsWith('--') === true && args.includes(args[at], at + 1)
   return args.filter((word, at) => !isReplaced(word.startsWith('--') ? at : at - 1))
 }
 

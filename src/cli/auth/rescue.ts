@@ -25,7 +25,7 @@ export interface RescueOptions extends CommonOptions {
   readonly output?: string
 }
 
-/** Ignores --token-file, because the token is lost. */
+/** Ignores QUORATE_TOKEN_FILE, because the token is lost. */
 export const rescue = (io: DataIo, options: RescueOptions): Promise<void> =>
   runCommand(io, { ...options, tokenFile: undefined }, (context) => run(context, options), {
     acceptsShards: true,

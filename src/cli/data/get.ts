@@ -9,6 +9,7 @@ import {
   entryJson,
   EXIT,
   changeMetadataJson,
+  jsonLine,
   printable,
   displayBytes,
   writeJson,
@@ -98,7 +99,7 @@ async function getRange(context: CommandContext, options: GetCommandOptions): Pr
     canScan && options.json !== true
       ? client.scan(scanOptions)
       : client.list({ ...range, limit, keysOnly, reverse, pageSize: PAGE_SIZE })
-  const line = options.json === true ? jsonLine : prettyLine
+  const line = options.json === true ? entryJsonLine : prettyLine
   let text = ''
   try {
     for await (const entry of entries) {
@@ -122,9 +123,9 @@ async function getLevel(
   options: GetCommandOptions,
 ): Promise<number> {
   const { separator, keysOnly, reverse, json } = options
-  const entryLine = json === true ? jsonLine : prettyLine
+  const entryLine = json === true ? entryJsonLine : prettyLine
   const prefixLine = (prefix: Buffer): string =>
-    `${json === true ? JSON.stringify(bytesJson('prefix', prefix)) : displayBytes(prefix)}\n`
+    json === true ? jsonLine(bytesJson('prefix', prefix)) : `${displayBytes(prefix)}\n`
   let left = options.limit ?? Infinity
   let cursor: string | undefined
   do {
@@ -140,10 +141,10 @@ async function getLevel(
   return EXIT.ok
 }
 
-function jsonLine(entry: Entry, isKeyOnly: boolean): string {
+function entryJsonLine(entry: Entry, isKeyOnly: boolean): string {
   const all = entryJson(entry)
   const { value: _value, value64: _value64, ...meta } = all
-  return `${JSON.stringify(isKeyOnly ? meta : all)}\n`
+  return jsonLine(isKeyOnly ? meta : all)
 }
 
 const prettyLine = (entry: Entry, isKeyOnly: boolean): string =>

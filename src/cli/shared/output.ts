@@ -190,9 +190,12 @@ export const bytesJson = (name: string, bytes: Uint8Array): Readonly<Record<stri
     ? { [name]: asBuffer(bytes).toString('utf8') }
     : { [`${name}64`]: asBuffer(bytes).toString('base64url') }
 
+/** JSON.stringify does not escape the control characters above ASCII, which a terminal may act on. */
+export const jsonLine = (value: unknown): string =>
+  `${JSON.stringify(value).replaceAll(/[\u0080-\u009f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`)}\n`
+
 /** Resolves with false if stdout has been closed. */
-export const writeJson = (io: DataIo, value: unknown): Promise<boolean> =>
-  write(io.stdout, `${JSON.stringify(value)}\n`)
+export const writeJson = (io: DataIo, value: unknown): Promise<boolean> => write(io.stdout, jsonLine(value))
 
 /** Writes to stdout, and fails if it has been closed, because a part of the output is of no use. */
 export async function writeOrFail(io: DataIo, chunk: string | Uint8Array, what: string): Promise<void> {

@@ -18,11 +18,16 @@ interface Replacement extends Pick<DiscoveryResponse, 'clusterId' | 'name' | 'lo
 
 export class ReplacementCheck {
   readonly #parts: LostClusterFencingParts
+  readonly #seedAddresses: readonly string[]
   #isAsking: boolean
   #winner: Replacement | undefined
 
-  /** @param isDue Whether this node was created by a restore, and has never served. */
-  constructor(parts: LostClusterFencingParts, isDue: boolean) {
+  /**
+   * @param seedAddresses The peers in the node's settings, which replacement machines may have instead of the old ones.
+   * @param isDue Whether this node was created by a restore, and has never served.
+   */
+  constructor(parts: LostClusterFencingParts, seedAddresses: readonly string[], isDue: boolean) {
+    this.#seedAddresses = seedAddresses
     this.#parts = parts
     this.#isAsking = isDue
   }
@@ -38,7 +43,8 @@ export class ReplacementCheck {
       const found = parseDiscoveryResponse(response)
       if (found !== undefined) this.#consider({ ...found, peer })
     }
-    await Promise.all([...new Set(lostClusters.flatMap(({ members }) => members.map(({ peer }) => peer)))].map(ask))
+    const lostAddresses = lostClusters.flatMap(({ members }) => members.map(({ peer }) => peer))
+    await Promise.all([...new Set([...lostAddresses, ...this.#seedAddresses])].map(ask))
     if (this.#winner !== undefined) throw restoredTwice(this.#winner)
     this.#isAsking = false
   }

@@ -133,7 +133,7 @@ describe('a peer secret that others could know', () => {
       'prod-${NAME:-x}',
       '$NAME',
     ].map((text) => [text, 'text that no shell has expanded']),
-    ['change-me-this-default-is-public # TODO', 'a published example'],
+    ['change-me-this-default-is-public # later', 'a published example'],
     ...['# generate one', 'openssl rand -hex 32', '{{ peer_secret }}', '<your-secret>'].map((text) => [
       text,
       'a placeholder',
