@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSyn
 import { createServer, type AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { prepareCertificates } from '../../src/cli/dev/dev-certificates.ts'
 import { checkUnused, prepareDirectory } from '../../src/cli/dev/dev-directory.ts'
 import { DevError, checkPorts, childEnvironment, planNodes } from '../../src/cli/dev/dev-plan.ts'
@@ -91,7 +91,10 @@ describe('the plan', () => {
     expect(childEnvironment({ NODE_OPTIONS: '--v8-pool-size=4' })).toMatchObject({
       NODE_OPTIONS: '--v8-pool-size=1 --max-semi-space-size=16 --v8-pool-size=4',
     })
-    const configs = planNodes({ ...OPTIONS, nodes: 7, logLevel: 'debug' }).map(({ args }) => {
+    const dataDir = mkdtempSync(join(tmpdir(), 'quorate-dev-'))
+    onTestFinished(() => rmSync(dataDir, { recursive: true }))
+    mkdirSync(join(dataDir, 'secret'))
+    const configs = planNodes({ ...OPTIONS, dataDir, nodes: 7, logLevel: 'debug' }).map(({ args }) => {
       const flags = Object.fromEntries(
         args.map((arg) => /^--([a-z-]+)=(.*)$/.exec(arg)!.slice(1)) as [string, string][],
       )
@@ -100,7 +103,12 @@ describe('the plan', () => {
     expect(configs.map(({ config }) => config.advertise)).toEqual(
       [7700, 7710, 7720, 7730, 7740, 7750, 7760].map((port) => `http://127.0.0.1:${port}`),
     )
-    expect(configs[6]!.config).toMatchObject({ name: 'n7', dataDir: 'data/n7', heartbeatMs: 60, logLevel: 'debug' })
+    expect(configs[6]!.config).toMatchObject({
+      name: 'n7',
+      dataDir: join(dataDir, 'n7'),
+      heartbeatMs: 60,
+      logLevel: 'debug',
+    })
     expect(configs.flatMap(({ warnings }) => warnings)).toEqual([])
   })
 
@@ -128,7 +136,7 @@ describe('the data directory', () => {
   it('is created with one subdirectory per node, and can be reused', async () => {
     expect(await prepareDirectory(options(3))).toEqual(new Map())
     expect(await prepareDirectory(options(3))).toEqual(new Map())
-    expect(readdirSync(join(root, 'data'))).toEqual(['n1', 'n2', 'n3'])
+    expect(readdirSync(join(root, 'data'))).toEqual(['n1', 'n2', 'n3', 'secret'])
   })
 
   it('may contain other files', async () => {

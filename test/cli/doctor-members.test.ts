@@ -6,6 +6,7 @@ import { collectDiagnostics, describeSettings } from '../../src/server/member-di
 
 const BACKUP = { to: '/mnt/a', keyFile: '/a', everyMs: 60_000, logEveryMs: 1_000, keepMs: 0 }
 const USUAL = {
+  listen: { host: '127.0.0.1', port: 7700 },
   tls: { mode: 'require', certFile: '/a' },
   backup: BACKUP,
   auditFile: '/a',
@@ -63,7 +64,7 @@ describe('settings', () => {
     const others = SETTING_NAMES.filter(
       (name) => /^(tls|backup)/.test(name) && DIFFERENCES.every(([flag]) => flag !== name),
     )
-    expect(others).toEqual(['tls-cert', 'tls-key', 'backup-region', 'backup-endpoint'])
+    expect(others).toEqual(['tls-cert', 'tls-key', 'backup-region', 'backup-endpoint', 'backup-sse'])
   })
 
   it('ignores paths and the order of lists', async () => {

@@ -1,4 +1,5 @@
 // What the commands say about a cluster that accepts JWTs.
+import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { expect, it, onTestFinished } from 'vitest'
 import { faults } from '../../src/cli/doctor/checks/faults.ts'
@@ -16,7 +17,15 @@ it('reports unreadable keys, other rules and an older member, and prints the fla
   broken.trust({ rules: [RULES[0]] })
   broken.goDown()
   const adminFile = working.write('admin.token', TOKEN)
-  const cluster = await RealCluster.create({ bin: LOCAL, flags: ['--admin-token-file', adminFile] })
+  const cluster = await RealCluster.create({
+    bin: LOCAL,
+    flags: [
+      '--admin-token-file',
+      adminFile,
+      '--peer-secret-file',
+      working.write('secret', randomBytes(32).toString('hex')),
+    ],
+  })
   onTestFinished(() => cluster.close())
   const [n1, n2, n3] = cluster.nodes
   n3.bin = await unpackRelease('0.11.0', directoryWith())

@@ -9,8 +9,7 @@ import { suggestedCommand } from './suggested-command.ts'
 type Values = Readonly<Record<string, unknown>>
 
 interface CommandMode {
-  /** Without it, the mode applies to every command that has the flags. */
-  readonly commands?: readonly string[]
+  readonly commands: readonly string[]
   /** Completes the sentence "FLAG has no effect". */
   readonly text: string
   readonly isChosen: (options: Values, operand: string | undefined) => boolean
@@ -96,6 +95,7 @@ const MODES: readonly CommandMode[] = [
     ignores: '--backup-every --backup-log-every --backup-keep --backup-key-file',
   },
   {
+    commands: ['serve', 'create', 'list', 'verify', 'restore'],
     text: 'without an s3:// URL',
     isChosen: ({ backupTo }, place) => !isBucket(place ?? String(backupTo)),
     ignores: '--backup-region --backup-endpoint --backup-sse',
@@ -108,7 +108,7 @@ export function ignoredArgument(command: Command, options: Values): string | und
     .filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli')
     .filter((option) => option.negate === (options[option.attributeName()] === false))
     .map(({ long }) => long!)
-  const modes = MODES.filter(({ commands }) => commands?.includes(command.name()) ?? true)
+  const modes = MODES.filter(({ commands }) => commands.includes(command.name()))
   return [...typed, ...(command.args.length > 1 ? ['COMMAND'] : [])].flatMap((flag) => {
     const mode = modes.find(
       ({ ignores, isChosen }) => ignores.split(' ').includes(flag) && isChosen(options, command.args[0]),

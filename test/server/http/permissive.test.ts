@@ -63,7 +63,7 @@ describe('in permissive mode', () => {
 })
 
 it('the changes in one request are validated by their combined result', async () => {
-  await change({ roles: { web: null, app: allowing('read', '') }, accounts: { shop: { roles: ['app'] } } })
+  await change({ roles: { web: null, app: allowing('read', '') }, accounts: { shop: { roles: ['app'] } }, all: true })
   const first = JSON.parse((await ask('GET', '/v1/auth')).text).tokens[0]
   const { token, id } = JSON.parse((await ask('POST', '/v1/auth/tokens', { body: { account: 'shop' } })).text)
   await change({ accounts: { shop: null }, roles: { app: null }, revoke: [id, id] })

@@ -44,6 +44,7 @@ async function start() {
     'tls-cert': issuer.write('cert', cert),
     'tls-key': issuer.write('key', key),
     'tls-client-ca': issuer.write('ca', authority.cert),
+    tls: 'accept',
     'tls-client-account': 'common-name',
     'trusted-proxies': '127.0.0.1',
     'allowed-origins': 'https://a.example',
