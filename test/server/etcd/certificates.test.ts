@@ -29,6 +29,7 @@ async function start(mode) {
     'tls-cert': file('cert', cert),
     'tls-key': file('key', key),
     'tls-client-ca': file('ca', authority.cert),
+    tls: 'accept',
     'tls-client-account': mode,
     'admin-token-file': file('token', TOKEN),
   }
