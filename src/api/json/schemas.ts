@@ -176,4 +176,10 @@ export const VersionAnswer = object({
 })
 
 export const EtcdHealthAnswer = object({ health: oneOf('true', 'false'), reason: optional(text) })
-export const RootAnswer = object({ name: text, version: text, links: record(text) })
+export const RootAnswer = object({
+  name: text,
+  version: text,
+  links: record(text),
+  /** The store that responded. Its client port is that of `main` plus the offset. */
+  store: optional(object({ name: text, offset: count })),
+})

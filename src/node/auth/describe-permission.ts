@@ -1,7 +1,7 @@
 // Describes permissions for error messages and the audit log.
 import type { KeyRange } from '../../api/commands.ts'
 import type { RequiredPermission } from '../../api/required-permissions.ts'
-import { singleKeyOf } from '../../api/ranges.ts'
+import { afterPrefix, singleKeyOf } from '../../api/ranges.ts'
 import { unreachable } from '../../lib/assert.ts'
 
 export function describePermission(permission: RequiredPermission): string {
@@ -30,6 +30,7 @@ const CLUSTER_PERMISSIONS = {
 export function describeRange(range: KeyRange): string {
   const key = singleKeyOf(range)
   if (key !== undefined) return `the key ${quoted(key)}`
+  if (range.from !== '' && range.to === afterPrefix(range.from)) return `all keys with the prefix ${quoted(range.from)}`
   const end = range.to === undefined ? 'the end' : quoted(range.to)
   return `all keys from ${range.from === '' ? 'the first' : quoted(range.from)} to ${end}`
 }

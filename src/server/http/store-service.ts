@@ -5,6 +5,8 @@ import type * as json from '../../api/json/stores.ts'
 import type { NodeFacade } from '../../node/facade.ts'
 
 export interface StoreService {
+  /** The store that this node serves. */
+  readonly self: json.StoreList['self']
   list(): Promise<json.StoreList>
   /** The running stores that this machine should host, according to the local catalog. */
   hosted(): readonly json.StoreList['self'][]

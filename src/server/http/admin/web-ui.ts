@@ -74,7 +74,8 @@ function withFile(call: EndpointCall, name: string, then: (file: UiFile | undefi
 
 function sendLinks({ context, responder, request, reply }: EndpointCall): void {
   parseQuery(queryOf(request.target), [])
-  responder.json(reply, 200, { name: 'quorate', version: context.services.versions.release, links: LINKS })
+  const { versions, stores } = context.services
+  responder.json(reply, 200, { name: 'quorate', version: versions.release, links: LINKS, store: stores?.self })
 }
 
 /** Rewrites the index page for a reverse proxy that serves this node under `path` (X-Forwarded-Prefix). */
