@@ -11,7 +11,7 @@ import { VIEWS, type ViewName } from './model/route.ts'
 import { pollHealth } from './api-client/health.ts'
 import { pollMetrics } from './api-client/metrics.ts'
 import { isLoginNeeded } from './api-client/request.ts'
-import { pollStores } from './api-client/stores.ts'
+import { ownStore, pollOwnStore, pollStores } from './api-client/stores.ts'
 import { Clients } from './views/clients.ts'
 import { Cluster } from './views/cluster.ts'
 import { Metrics } from './views/metrics.ts'
@@ -45,10 +45,12 @@ function App() {
     return () => ends.forEach((end) => end())
   }, [isLogin])
   useShortcuts({ onHelp: () => setHelp(true), onJump: () => setJump(!isLogin) })
+  useEffect(pollOwnStore, [])
+  useEffect(focusHome, [view, isLogin])
+  const store = useObservable(ownStore)?.name
   useEffect(() => {
-    document.title = `${TITLES[view]} · Quorate`
-    focusHome()
-  }, [view, isLogin])
+    document.title = [TITLES[view], store, 'Quorate'].filter((part) => part !== undefined).join(' · ')
+  }, [view, store])
   return html`
     <header class="top">
       <a class="brand" href="#/keys/"><i class="mark"></i>quorate</a>
@@ -73,5 +75,21 @@ function App() {
     <${ConfirmationDialog} />
   `
 }
+
+// A click can replace the element under the pointer. The second click of a double click must not act on the new one.
+let firstClicked: Element | undefined
+addEventListener(
+  'click',
+  (event) => {
+    const target = event.target as Element
+    const clicked = target.closest('a, button, label, [role=option]') ?? target
+    const isSecond = event.detail > 1
+    if (!isSecond) firstClicked = clicked
+    if (clicked === firstClicked) return
+    event.preventDefault()
+    event.stopPropagation()
+  },
+  { capture: true },
+)
 
 render(html`<${App} />`, document.body)

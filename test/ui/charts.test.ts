@@ -54,6 +54,10 @@ const scrape = (count) =>
 quorate_batch_items_total{access="read"} ${10 * count}
 quorate_batch_items_total{access="write"} ${4 * count}`)
 
+const revisions = (...all) => seriesOf(CHARTS[0], all).data[1]
+const having = (at, status, cluster) => ({ at, status: { id: 'a', revision: 10 * at, ...status }, cluster })
+const around = (...middle) => [having(0), having(2), ...middle, having(8), having(10)]
+
 describe('a chart', () => {
   it('has one line per name, with gaps for missing data', () => {
     const shown = Object.fromEntries(
@@ -75,6 +79,20 @@ describe('a chart', () => {
       ],
     })
     expect(shown['Calls to this node']).toBeUndefined()
+  })
+
+  it('has a gap for an outage, a restart, and the time in which the node catches up', () => {
+    expect(revisions(having(0), having(2), having(16), having(18), having(20))).toEqual([10, null, null, 10])
+    expect(revisions(...around(having(4, { uptimeMs: 9 }), having(6, { uptimeMs: 1 })))).toEqual([
+      10,
+      10,
+      null,
+      null,
+      10,
+    ])
+    expect(revisions(...around(having(5, { leader: null })))).toEqual([10, null, null, 10])
+    expect(revisions(...around(having(5, {}, { members: [{ id: 'a', behind: true }] })))).toEqual([10, null, null, 10])
+    expect(revisions(...around(having(5, {}, { members: [{ id: 'b', behind: true }] })))).toEqual([10, 10, 10, 10])
   })
 
   it('of metrics starts with the first available data', () => {

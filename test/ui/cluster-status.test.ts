@@ -48,6 +48,19 @@ describe('the cluster summary', () => {
     expect(summarize(cluster(0, members), node)).toMatchObject({ health, text })
   })
 
+  it.each([0, null])('names the voters that a majority lacks, with the tolerance %s', (tolerance) => {
+    const members = [member('n1'), member('n2', down), member('n3', { version: null })]
+    expect(summarize(cluster(tolerance, members))).toMatchObject({
+      text: 'No quorum',
+      meaning: expect.stringContaining('n2, n3.'),
+    })
+    expect(stateOf(members[2], false)).toEqual({ health: 'bad', text: 'Unreachable from this node' })
+  })
+
+  it('includes the tolerance of main if a store is unavailable', () => {
+    expect(summarize(cluster(1), store('unavailable')).meaning).toContain('tolerates the failure of 1 voter')
+  })
+
   it('says what a voter that is behind means for the tolerance', () => {
     expect(summarize(cluster(0, [member('n1'), member('n2'), member('n3', { behind: true })]))).toMatchObject({
       text: 'n3 is behind',

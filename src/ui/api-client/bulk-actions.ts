@@ -11,7 +11,7 @@ import type { KeyScope } from '../model/grants.ts'
 import { fromBytes, keyOfDocument, toBase64url, type UiKey } from '../model/key-names.ts'
 import { changeMetadata } from './change-metadata.ts'
 import { readJson, unlessForbidden } from './health.ts'
-import { listVersion, readKey, readMetadata, type OnWait } from './keys.ts'
+import { readKey, readMetadata, type OnWait } from './keys.ts'
 import { rangeQueryOf } from './listing.ts'
 import { parse, write } from './request.ts'
 
@@ -80,7 +80,6 @@ export async function commitPlan(
   }
   const body = transactionOf(plan, destination, values64)
   const response = await write(`/v1/txn?${new URLSearchParams(changeMetadata(note))}`, { method: 'POST', body }, onWait)
-  const { succeeded, revision } = await parse<{ succeeded: boolean; revision: number }>(response, undefined)
-  listVersion.set(listVersion.value + 1)
+  const { succeeded, revision } = await parse<{ succeeded: boolean; revision: number }>(response, undefined, true)
   return succeeded ? revision : undefined
 }

@@ -5,7 +5,16 @@ import type { ClusterStatus, HealthReport, NodeStatus } from '../../api/json/sta
 import { clock, now } from '../components/clock.ts'
 import { poll, Observable, useObservable } from '../components/store.ts'
 import { ageOf, CURRENT_MS, type ClockReading } from '../model/clock-reading.ts'
-import { BASE_URL, json, parse, request, RequestError, type ApiRequestOptions } from './request.ts'
+import {
+  BASE_URL,
+  CLIENT_NAME,
+  json,
+  parse,
+  request,
+  RequestError,
+  storeRevision,
+  type ApiRequestOptions,
+} from './request.ts'
 
 export interface PolledHealth {
   /** When the node last responded. */
@@ -38,7 +47,10 @@ export const unlessForbidden = <T>(reading: Promise<T>): Promise<T | undefined> 
 
 /** A node that is not ready responds with 503 but still sends its report. */
 const readChecks = (): Promise<PolledHealth['checks']> =>
-  fetch(`${BASE_URL}/readyz?verbose`, { signal: AbortSignal.timeout(TIMEOUT_MS) })
+  fetch(`${BASE_URL}/readyz?verbose`, {
+    headers: { 'Quorate-Client': CLIENT_NAME },
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  })
     .then(async (response) => ((await response.json()) as HealthReport).checks)
     .catch(() => undefined)
 
@@ -51,6 +63,7 @@ export async function refreshHealth(signal?: AbortSignal): Promise<void> {
       readChecks(),
     ])
     health.set({ at: now(), failure: undefined, status, cluster, checks })
+    storeRevision.set(status?.revision)
     if (status?.leader !== null && cluster?.tolerance !== null && status?.stall === undefined) staleness.set(undefined)
   } catch (error) {
     if (signal?.aborted !== true) health.set({ ...health.value, failure: messageOf(error) })

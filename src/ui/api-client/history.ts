@@ -2,9 +2,8 @@
 import { changeOf, previewOf, type ChangeJson, type TimelineChange, type ValueJson } from '../model/history.ts'
 import { keyOfDocument, textOfKey, toBase64url, type UiKey } from '../model/key-names.ts'
 import { readJson } from './health.ts'
-import { listVersion } from './keys.ts'
 import { changeMetadata } from './change-metadata.ts'
-import { request } from './request.ts'
+import { parse, request } from './request.ts'
 
 /** A single key, or all keys with a prefix. */
 export interface HistoryScope {
@@ -38,6 +37,12 @@ export async function readChanges(
   return { changes: page.changes.map(changeOf), cursor: page.cursor }
 }
 
+export async function readChangeTime(key: UiKey, revision: number, signal: AbortSignal): Promise<number | undefined> {
+  const path = `/v1/history?key64=${toBase64url(key)}&until=r${revision}&limit=1`
+  const { changes } = await readJson<{ changes: ChangeJson[] }>(path, { signal })
+  return changes.map(changeOf).find((change) => change.revision === revision)?.atMs
+}
+
 /** A key whose current value differs from its earlier value. */
 export interface ChangedValue {
   readonly key: UiKey
@@ -50,6 +55,8 @@ export interface ChangedValue {
   readonly isText: boolean
 }
 
+type DiffSide = ValueJson & { readonly lease?: string; readonly contentType?: string }
+
 interface DiffDocument {
   readonly cursor?: string
   readonly unknown?: readonly { readonly key?: string; readonly key64?: string }[]
@@ -57,8 +64,8 @@ interface DiffDocument {
   readonly keys: readonly {
     readonly key?: string
     readonly key64?: string
-    readonly before: (ValueJson & { lease?: string }) | null
-    readonly after: (ValueJson & { lease?: string }) | null
+    readonly before: DiffSide | null
+    readonly after: DiffSide | null
   }[]
 }
 
@@ -89,10 +96,13 @@ export async function readDifferences(range: HistoryScope, at: number, signal: A
   } while (page.cursor !== undefined && keys.length + unknown.length < DIFFERENCES_MAX)
   const found = keys.map(({ key: text, key64, before, after }): ChangedValue => {
     const key = keyOfDocument(text, key64)
+    const isTypeChanged = before !== null && after !== null && before.contentType !== after.contentType
+    const preview = (side: DiffSide): string =>
+      `${isTypeChanged ? `(${side.contentType ?? 'no content type'}) ` : ''}${previewOf(side)}`
     return {
       key,
-      earlier: before === null ? undefined : previewOf(before),
-      now: after === null ? undefined : previewOf(after),
+      earlier: before === null ? undefined : preview(before),
+      now: after === null ? undefined : preview(after),
       hasLease: before?.lease !== undefined || after?.lease !== undefined,
       isText: text !== undefined && !text.endsWith('/'),
     }
@@ -131,10 +141,9 @@ export async function revertFolder({ prefix, to, seen, except, note, batches }: 
       body: JSON.stringify({ ...body, cursor }),
       timeoutMs: TIMEOUT_MS + 5_000,
     })
-    const page = (await response.json()) as { keys: unknown[]; cursor?: string }
+    const page = await parse<{ keys: unknown[]; cursor?: string }>(response, undefined, true)
     done += page.keys.length
     cursor = page.cursor
-    listVersion.set(listVersion.value + 1)
   } while (cursor !== undefined)
   return done
 }

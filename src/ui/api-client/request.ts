@@ -7,6 +7,9 @@ import { Observable } from '../components/store.ts'
  */
 export const BASE_URL = `${location.origin}${location.pathname}`.replace(/\/$/, '')
 
+/** The name of this page among the callers, and as the author of changes without an account. */
+export const CLIENT_NAME = 'web page'
+
 const TOKEN = 'quorate-token'
 
 /** The token that the user entered. It is kept until the tab is closed. */
@@ -15,6 +18,12 @@ token.subscribe((value) => (value === '' ? sessionStorage.removeItem(TOKEN) : se
 
 /** True when the node has rejected a request because the token is missing or invalid. */
 export const isLoginNeeded = new Observable(false)
+
+/** The latest known revision of the store, from the node's status or from a write of this page. */
+export const storeRevision = new Observable<number | undefined>(undefined)
+
+/** Incremented after each write of this page that may have been applied, so that lists reload. */
+export const writeCount = new Observable(0)
 
 /** An error response from the node. The code is UNREACHABLE if there was no response. */
 export class RequestError extends Error {
@@ -25,8 +34,6 @@ export class RequestError extends Error {
   readonly retryable: boolean
   /** Whether a write may have been applied despite the error. */
   readonly isUnknown: boolean
-  /** The key's current revision after a failed precondition, or 0 if the key does not exist. */
-  readonly currentRevision: number | undefined
 
   constructor(status: number, problem: Readonly<Record<string, unknown>>) {
     super(typeof problem['detail'] === 'string' ? problem['detail'] : `The request failed with status ${status}.`)
@@ -35,20 +42,21 @@ export class RequestError extends Error {
     this.reason = problem['reason']
     this.retryable = problem['retryable'] === true
     this.isUnknown = problem['outcome'] === 'unknown'
-    this.currentRevision = typeof problem['currentRevision'] === 'number' ? problem['currentRevision'] : undefined
   }
+}
+
+const MAY_BE_APPLIED = 'The change may have been applied; check before you repeat it.'
+
+function noResponse(status: number, detail: string, isWrite: boolean): RequestError {
+  const problem = isWrite ? { detail: `${detail} ${MAY_BE_APPLIED}`, outcome: 'unknown' } : { detail }
+  return new RequestError(status, { ...problem, code: 'UNREACHABLE', retryable: true })
 }
 
 /**
  * The error for a response that came from an intermediary, such as a proxy or a login page, rather than from the node.
  */
-const proxyError = (status: number): RequestError =>
-  new RequestError(status, {
-    code: 'UNREACHABLE',
-    detail: `A proxy responded instead of the node${status === 200 ? '' : ` (status ${status})`}.`,
-    retryable: true,
-    outcome: 'unknown',
-  })
+const proxyError = (status: number, isWrite: boolean): RequestError =>
+  noResponse(status, `A proxy responded instead of the node${status === 200 ? '' : ` (status ${status})`}.`, isWrite)
 
 /** Whether the node responded with this status. That of a proxy says nothing about the data. */
 export const isNodeStatus = (error: unknown, status: number): boolean =>
@@ -84,25 +92,27 @@ export async function request(path: string, options: ApiRequestOptions = {}): Pr
   const { method = 'GET', headers = {}, body, signal, timeoutMs = 10_000 } = options
   const controller = new AbortController()
   const timer = setTimeout(() => controller.abort(), timeoutMs)
+  const isWrite = method !== 'GET' && method !== 'HEAD'
+  const authorization = token.value === '' ? {} : { Authorization: `Bearer ${token.value}` }
   let response: Response
   try {
     response = await fetch(BASE_URL + path, {
       method,
-      headers: { ...headers, ...(token.value === '' ? {} : { Authorization: `Bearer ${token.value}` }) },
+      headers: { ...headers, ...authorization, 'Quorate-Client': CLIENT_NAME },
       ...(body === undefined ? {} : { body }),
       signal: signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal]),
       cache: 'no-store',
     })
+    // If the connection breaks within the response, the outcome of a write is unknown too.
+    if (isWrite) await response.clone().arrayBuffer()
+    if (isWrite && response.headers.has('Quorate-Revision'))
+      storeRevision.set(Number(response.headers.get('Quorate-Revision')))
   } catch (error) {
     if (signal?.aborted === true) throw error
-    throw new RequestError(0, {
-      code: 'UNREACHABLE',
-      detail: 'This node is unreachable.',
-      retryable: true,
-      outcome: 'unknown',
-    })
+    throw noResponse(0, isWrite ? 'The node did not respond.' : 'This node is unreachable.', isWrite)
   } finally {
     clearTimeout(timer)
+    if (isWrite) writeCount.set(writeCount.value + 1)
   }
   readClock(response)
   const hasNodeHeader = response.headers.has('Quorate-Revision') || response.headers.has('Quorate-Node')
@@ -110,18 +120,18 @@ export async function request(path: string, options: ApiRequestOptions = {}): Pr
   if (response.ok && (hasNodeHeader || !path.startsWith('/v1/kv64/'))) return response
   const problem = ((await response.json().catch(() => null)) ?? {}) as Record<string, unknown>
   // The errors of gateways may have a `code` too, and HEAD responses have no body.
-  if (problem['outcome'] === undefined && !hasNodeHeader) throw proxyError(response.status)
+  if (problem['outcome'] === undefined && !hasNodeHeader) throw proxyError(response.status, isWrite)
   if (response.status === 401) isLoginNeeded.set(true)
   throw new RequestError(response.status, problem)
 }
 
 /** Parses the JSON body of a successful response. */
-export async function parse<T>(response: Response, signal: AbortSignal | undefined): Promise<T> {
+export async function parse<T>(response: Response, signal: AbortSignal | undefined, isWrite = false): Promise<T> {
   try {
     return (await response.json()) as T
   } catch (error) {
     if (signal?.aborted === true) throw error
-    throw proxyError(response.status)
+    throw proxyError(response.status, isWrite)
   }
 }
 
@@ -147,11 +157,15 @@ export async function write(
   )
   const headers = { ...options.headers, 'Idempotency-Key': key }
   const deadline = Date.now() + RETRY_DEADLINE_MS
+  let unknown: RequestError | undefined
   for (;;) {
     try {
       return await request(path, { ...options, headers })
     } catch (error) {
-      if (!(error instanceof RequestError) || !error.retryable || Date.now() > deadline) throw error
+      if (!(error instanceof RequestError) || !error.retryable) throw error
+      if (error.isUnknown) unknown = error
+      // A later rejection says nothing about an attempt whose outcome is unknown.
+      if (Date.now() > deadline) throw unknown ?? error
       onWait(error)
       await pause(500)
     }

@@ -1,8 +1,9 @@
-// A watch that reconnects after an interruption and resumes from the last revision it received.
-import { messageOf } from '../../lib/errors.ts'
+// Follows the changes to a prefix. A browser shares six connections to a node among all its tabs, so no stream stays
+// open: each call reads a watch only until it has caught up.
+import { attributionOf, type AttributionJson } from '../model/history.ts'
 import { keyOfDocument, toBase64url, type UiKey } from '../model/key-names.ts'
 import { linesOf } from './ndjson.ts'
-import { request, RequestError } from './request.ts'
+import { nodeNow, request, RequestError } from './request.ts'
 
 export interface LiveChange {
   readonly kind: 'put' | 'delete'
@@ -10,69 +11,104 @@ export interface LiveChange {
   readonly revision: number
   /** A preview of the value. */
   readonly value: string
-  /** When the UI received the event, as Unix time in milliseconds. */
-  readonly at: number
+  /** Unix time in milliseconds. A deletion has no time of its own, so it is undefined for one that was read late. */
+  readonly atMs: number | undefined
 }
 
-interface WatchEvent {
+/** A place in the sequence of changes where some are missing. */
+export interface LiveGap {
+  readonly kind: 'gap'
+  readonly reason: string
+}
+
+interface WatchEvent extends AttributionJson {
   readonly event: string
   readonly id?: number
   readonly revision?: number
+  readonly head?: number
   readonly key?: string
   readonly key64?: string
   readonly value?: string
   readonly value64?: string
 }
 
-interface Listener {
-  readonly onChanges: (changes: readonly LiveChange[]) => void
-  /** `failure` is empty if there is no error. */
-  readonly onState: (isLive: boolean, failure: string) => void
-}
-
 const VALUE_MAX = 200
-/** Delay before reconnecting. */
-const PAUSE_MS = 1_000
+/** A change that is read within this time of the previous call is taken to have just happened. */
+const RECENT_MS = 2_000
+/** A long backlog is read in slices of this length, so that the view shows the progress. */
+const SLICE_MS = 2_000
+const TIMEOUT_MS = 60_000
+const HEADERS = { Accept: 'application/x-ndjson', 'Quorate-Require-Leader': 'true' }
 
-/** Watches the prefix until the signal is aborted. */
-export async function watch(prefix: UiKey, signal: AbortSignal, { onChanges, onState }: Listener): Promise<void> {
-  let from: number | undefined
-  let store: string | null = null
-  const take = (events: readonly WatchEvent[]): void => {
-    const at = Date.now()
-    onChanges(events.filter(({ event }) => event === 'put' || event === 'delete').map((event) => changeOf(event, at)))
-    for (const { event, id, revision } of events) {
-      if (id !== undefined) from = id + 1
-      // After a compaction the missed events are gone, so restart at the current revision. After a `lagging` event,
-      // resume at the reported revision.
-      if (event === 'compacted') from = undefined
-      if (event === 'lagging') from = revision
+export class PrefixWatch {
+  readonly prefix: UiKey
+  readonly #onItems: (items: readonly (LiveChange | LiveGap)[]) => void
+  /** All changes up to this revision have been delivered. */
+  #through: number | undefined
+  #store: string | null = null
+  #caughtUpAtMs = 0
+
+  constructor(prefix: UiKey, onItems: (items: readonly (LiveChange | LiveGap)[]) => void) {
+    this.prefix = prefix
+    this.#onItems = onItems
+  }
+
+  /** Delivers the changes since the previous call, oldest first. Resolves with false if some are still to be read. */
+  async catchUp(signal: AbortSignal): Promise<boolean> {
+    try {
+      return await this.#read(AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]))
+    } catch (error) {
+      if (!(error instanceof RequestError) || error.code !== 'COMPACTED') throw error
+      return this.#restart('Changes are missing here, because the history was compacted before they were read.')
     }
   }
-  while (!signal.aborted) {
-    try {
-      const position = from === undefined ? '' : `&revision=${from}`
-      const headers = { Accept: 'application/x-ndjson' }
-      const response = await request(`/v1/watch?prefix64=${toBase64url(prefix)}${position}`, { headers, signal })
-      // The revisions of a store that was created again are unrelated, so restart at its current one.
-      const isReplaced = from !== undefined && response.headers.get('quorate-store') !== store
-      store = response.headers.get('quorate-store')
-      if (isReplaced) {
-        from = undefined
-        await response.body?.cancel()
-        continue
-      }
-      onState(true, '')
-      for await (const events of linesOf<WatchEvent>(response)) take(events)
-    } catch (error) {
-      if (error instanceof RequestError && error.code === 'COMPACTED') from = undefined
-      if (!signal.aborted) onState(false, messageOf(error))
+
+  #restart(reason: string): false {
+    this.#through = undefined
+    this.#onItems([{ kind: 'gap', reason }])
+    return false
+  }
+
+  async #read(signal: AbortSignal): Promise<boolean> {
+    const endMs = Date.now() + SLICE_MS
+    const position = this.#through === undefined ? '' : `&revision=${this.#through + 1}`
+    const path = `/v1/watch?prefix64=${toBase64url(this.prefix)}${position}`
+    const response = await request(path, { headers: HEADERS, signal })
+    const before = this.#store
+    this.#store = response.headers.get('quorate-store')
+    if (this.#through !== undefined && this.#store !== before) {
+      await response.body?.cancel()
+      return this.#restart('The store was replaced here. The changes below belong to the old one.')
     }
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
+    let head: number | undefined
+    // Only the last event of a revision has an id. The next call would repeat an incomplete revision.
+    let pending: LiveChange[] = []
+    for await (const events of linesOf<WatchEvent>(response)) {
+      signal.throwIfAborted()
+      const atMs = Date.now() - this.#caughtUpAtMs < RECENT_MS ? nodeNow() : undefined
+      const complete: LiveChange[] = []
+      for (const event of events) {
+        if (event.event === 'put' || event.event === 'delete') pending.push(changeOf(event, atMs))
+        if (event.id === undefined) continue
+        head ??= event.head ?? event.id
+        this.#through = event.id
+        for (const change of pending) complete.push(change)
+        pending = []
+      }
+      this.#onItems(complete)
+      if (head !== undefined && this.#through! >= head) {
+        this.#caughtUpAtMs = Date.now()
+        return true
+      }
+      if (complete.length > 0 && Date.now() > endMs) break
+    }
+    // If the node has ended the stream, the next call learns why, for example a compaction or a lost permission.
+    return false
   }
 }
 
-function changeOf({ event, key, key64, value, value64, revision = 0 }: WatchEvent, at: number): LiveChange {
+function changeOf(document: WatchEvent, recentAtMs: number | undefined): LiveChange {
+  const { event, key, key64, value, value64, revision = 0 } = document
   const text = value ?? (value64 === undefined ? '' : '(binary)')
   return {
     kind: event === 'delete' ? 'delete' : 'put',
@@ -80,6 +116,6 @@ function changeOf({ event, key, key64, value, value64, revision = 0 }: WatchEven
     revision,
     // A slice would keep the whole value alive.
     value: text.split('', VALUE_MAX).join(''),
-    at,
+    atMs: attributionOf(document).atMs ?? recentAtMs,
   }
 }

@@ -8,6 +8,8 @@ interface Props {
   readonly series: ChartSeries
   readonly unit: ChartUnit
   readonly format: (value: number) => string
+  /** Receives the index of the point under the pointer, or undefined when the pointer leaves. */
+  readonly onPoint: (index: number | undefined) => void
 }
 
 /** Candidate spacings between the grid lines of the y-axis. */
@@ -16,7 +18,7 @@ const WHOLE = Array.from({ length: 12 }, (_, power) => [1, 2, 5].map((digit) => 
 
 const HEIGHT = 150
 
-export function Chart({ series, unit, format }: Props) {
+export function Chart({ series, unit, format, onPoint }: Props) {
   const host = useRef<HTMLDivElement>(null)
   const plot = useRef<uPlot | undefined>(undefined)
   const names = series.names.join('\n')
@@ -25,7 +27,8 @@ export function Chart({ series, unit, format }: Props) {
     const element = host.current!
     const draw = (): void => {
       plot.current?.destroy()
-      plot.current = new uPlot(optionsFor(element, series.names, unit, format), data, element)
+      const hooks = { setCursor: [({ cursor }: uPlot) => onPoint(cursor.idx ?? undefined)] }
+      plot.current = new uPlot({ ...optionsFor(element, series.names, unit, format), hooks }, data, element)
     }
     draw()
     const sizes = new ResizeObserver(() => plot.current?.setSize({ width: element.clientWidth, height: HEIGHT }))

@@ -20,7 +20,6 @@ const PATHS = {
   trash: 'M2.5 4h11M6 4V2.5h4V4M4 4l.7 9.5h6.6L12 4',
   pause: 'M5.5 3.5v9M10.5 3.5v9',
   play: 'M5 3.5 12 8l-7 4.5z',
-  again: 'M13 8a5 5 0 1 1-1.5-3.5M13 2.5V5h-2.5',
   more: 'M3.5 8h.01M8 8h.01M12.5 8h.01',
   theme: 'M8 2a6 6 0 1 0 6 6 4.5 4.5 0 0 1-6-6z',
   close: 'm4 4 8 8M12 4l-8 8',

@@ -18,7 +18,8 @@ const remove = (toast: Toast): void => toasts.set(toasts.value.filter((other) =>
 
 export function notify(text: string, { isError = false, action }: Partial<Omit<Toast, 'text'>> = {}): void {
   const toast: Toast = { text, isError, action }
-  toasts.set([...toasts.value.slice(-2), toast])
+  // A toast with an action is never displaced, because it may be the only way to undo something.
+  toasts.set([...toasts.value.filter((other, at, all) => other.action !== undefined || at >= all.length - 2), toast])
   setTimeout(() => remove(toast), isError || action !== undefined ? SHOWN_MS.important : SHOWN_MS.plain)
 }
 
@@ -26,7 +27,7 @@ export const Notifications = () => html`
   <div class="notices" role="status">
     ${useObservable(toasts).map(
       (toast) => html`
-        <div class=${toast.isError ? 'notice bad' : 'notice'}>
+        <div key=${toast} class=${toast.isError ? 'notice bad' : 'notice'}>
           <span>${toast.text}</span>
           ${
             toast.action !== undefined &&
@@ -65,6 +66,7 @@ export const confirmAction = (pending: Confirmation): Promise<boolean> =>
       confirmation.set(undefined)
       resolve(isConfirmed)
     }
+    confirmation.value?.settle(false)
     confirmation.set({ ...pending, settle })
   })
 

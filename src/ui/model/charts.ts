@@ -48,6 +48,10 @@ function callRate(span: Parameters<typeof rate>[0], isSingle: typeof isRead, acc
   return single === null ? null : single + (batched ?? 0)
 }
 
+/** Otherwise the node's revision is not that of the cluster. */
+const isCaughtUp = ({ status, cluster }: MetricsReading): boolean =>
+  status.leader !== null && cluster?.members.some(({ id, behind }) => id === status.id && behind === true) !== true
+
 const DURATION = 'quorate_http_request_duration_seconds'
 const STAGE = 'quorate_write_stage_seconds'
 
@@ -55,9 +59,10 @@ export const CHARTS: readonly ChartSpec[] = [
   {
     title: 'Revisions',
     unit: 'per second',
-    take: (now, before) => [
-      ['cluster', Math.max(0, now.status.revision - before.status.revision) / (now.at - before.at)],
-    ],
+    take: (now, before) =>
+      isCaughtUp(now) && isCaughtUp(before)
+        ? [['cluster', Math.max(0, now.status.revision - before.status.revision) / (now.at - before.at)]]
+        : undefined,
   },
   {
     title: 'Calls to this node',
@@ -107,9 +112,22 @@ export interface ChartSeries {
   readonly data: readonly (readonly (number | null)[])[]
 }
 
-/** Computes a chart's series over all readings. Returns undefined if there is no data. */
+/** Readings are normally two seconds apart. */
+const GAP_SECONDS = 5
+
+const hasGap = (before: MetricsReading | undefined, now: MetricsReading): boolean =>
+  before !== undefined && (now.at - before.at > GAP_SECONDS || now.status.uptimeMs < before.status.uptimeMs)
+
+/**
+ * Computes a chart's series over all readings. Returns undefined if there is no data. The interval after a gap has no
+ * values either, because the node then catches up.
+ */
 export function seriesOf({ take }: ChartSpec, readings: readonly MetricsReading[]): ChartSeries | undefined {
-  const points = readings.slice(1).map((now, at) => ({ at: now.at, lines: new Map(take(now, readings[at]!)) }))
+  const points = readings.slice(1).map((now, at) => {
+    const before = readings[at]!
+    const isKnown = !hasGap(before, now) && !hasGap(readings[at - 1], before)
+    return { at: now.at, lines: new Map(isKnown ? take(now, before) : []) }
+  })
   const names = [...new Set(points.flatMap(({ lines }) => [...lines.keys()]))]
   if (points.every(({ lines }) => [...lines.values()].every((value) => value === null))) return undefined
   return {

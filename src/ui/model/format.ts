@@ -64,15 +64,19 @@ export function roleOf({ kind, role, standby, reachable }: MemberStatus): 'Leade
   return standby === true ? 'Standby' : 'Learner'
 }
 
+/** A node knows the release of a member only while they are connected. */
+export const isDisconnected = ({ version }: Pick<MemberStatus, 'version'>): boolean => version === null
+
 /** Describes a member's replication state, or what it is waiting for. */
 export function stateOf(
-  { kind, role, reachable, stalled, behind, snapshotBytes, lowSpace, standby, waitsFor }: MemberStatus,
+  { kind, role, reachable, stalled, behind, snapshotBytes, lowSpace, standby, waitsFor, version }: MemberStatus,
   hasLeader: boolean,
 ): Summary {
   if (reachable === false) return { health: 'bad', text: 'Unreachable' }
   if (stalled === true) return { health: 'bad', text: 'Responds, but stores no entries' }
   if (lowSpace === true) return { health: 'warning', text: 'Low on disk space' }
-  if (!hasLeader) return { health: 'warning', text: reachable === null ? 'Status unknown' : 'Waiting for a leader' }
+  if (!hasLeader && isDisconnected({ version })) return { health: 'bad', text: 'Unreachable from this node' }
+  if (!hasLeader) return { health: 'warning', text: 'Waiting for a leader' }
   if (role === 'leader') return { health: 'good', text: 'Leads the cluster' }
   if (kind === 'learner' && waitsFor !== null) return { health: standby === true ? 'good' : 'warning', text: waitsFor }
   if (reachable === null) return { health: 'warning', text: 'Status unknown' }

@@ -1,7 +1,7 @@
 // Chooses the headline of the cluster: the worst condition that the UI knows.
 import type { ClusterStatus, HealthReport, MemberStatus, NodeStatus } from '../../api/json/status.ts'
 import type { StoreList } from '../../api/json/stores.ts'
-import { plural, stateOf, type HealthLevel } from './format.ts'
+import { isDisconnected, plural, stateOf, type HealthLevel } from './format.ts'
 import { STORE_HEALTH } from './stores.ts'
 
 interface Headline {
@@ -24,7 +24,7 @@ const isVoter = ({ kind }: MemberStatus): boolean => kind === 'voter'
 
 /** Among equally severe conditions, the first one wins. */
 export function headlineOf(cluster: ClusterStatus, node: NodeReports): Headline {
-  const problems = [...clusterProblems(cluster), ...nodeProblems(node)]
+  const problems = [...clusterProblems(cluster), ...nodeProblems(node, cluster)]
   const { members, tolerance } = cluster
   const all = ['The only member is', 'Both members are'][members.length - 1] ?? `All ${members.length} members are`
   const good: Headline = { health: 'good', text: `${all} up`, meaning: describeTolerance(tolerance ?? 0, members) }
@@ -39,14 +39,16 @@ function* clusterProblems({
   bootstrapping,
 }: ClusterStatus): Iterable<Headline> {
   if (difference !== null) yield bad('Members have diverged', difference)
-  if (tolerance === null)
-    yield bad(
-      'No leader',
-      'Writes are unavailable until a majority of the voters are running and can reach each other.',
-    )
+  const voters = members.filter(isVoter)
+  const absent = voters.filter((member) => member.reachable === false || isDisconnected(member))
+  const noWrites = 'Writes are unavailable until a majority of the voters are running and can reach each other.'
+  // A leader takes a few seconds to notice that it has lost its majority.
+  if (2 * absent.length >= voters.length)
+    yield bad('No quorum', `${noWrites} Start or reconnect ${absent.map(({ name }) => name).join(', ')}.`)
+  if (tolerance === null) yield bad('No leader', noWrites)
   const low = members.filter(({ lowSpace }) => lowSpace === true)
   const remedy = `Free some space on ${low.map(({ name }) => name).join(', ')}.`
-  if (2 * low.filter(isVoter).length >= members.filter(isVoter).length)
+  if (2 * low.filter(isVoter).length >= voters.length)
     yield bad('Out of disk space', `Writes that add data are rejected, but reads continue. ${remedy}`)
   const meaning = describeTolerance(tolerance ?? 0, members)
   const unreachable = members.filter(({ reachable }) => reachable === false)
@@ -64,18 +66,17 @@ function* clusterProblems({
   }
 }
 
-function* nodeProblems({
-  status: { name, stall, slow = [] },
-  checks = {},
-  stores = [],
-}: NodeReports): Iterable<Headline> {
+function* nodeProblems(
+  { status: { name, stall, slow = [] }, checks = {}, stores = [] }: NodeReports,
+  { tolerance, members }: ClusterStatus,
+): Iterable<Headline> {
   if (stall !== undefined) yield bad(`${name} is stalled`, stall)
   for (const [check, state] of Object.entries(checks))
     if (state !== 'ok') yield warning(`${name} is not ready`, `${check}: ${state}`)
   for (const store of stores) {
     const health = STORE_HEALTH[store.health]
-    if (health !== 'good')
-      yield { health, text: `The store ${store.name} is ${store.health}`, meaning: store.problems.join(' ') }
+    const meaning = `${store.problems.join(' ')} As for the store main: ${describeTolerance(tolerance ?? 0, members)}`
+    if (health !== 'good') yield { health, text: `The store ${store.name} is ${store.health}`, meaning }
   }
   // Slow links are normal between regions, and the leader reports members that are unreachable.
   for (const { part, member = name, detail } of slow)

@@ -34,8 +34,8 @@ export const fromBase64url = (text: string): UiKey => atob(text.replaceAll('-', 
 export const keyOfDocument = (text: string | undefined, base64url: string | undefined): UiKey =>
   text === undefined ? fromBase64url(base64url ?? '') : keyOfText(text)
 
-/** Matches characters that are invisible or that change the text direction. */
-const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu
+/** Matches characters that are invisible, such as a final space, or that change the text direction. */
+const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|\p{Zs}(?=\/|$)/gu
 const escape = (unit: string): string => {
   const code = unit.codePointAt(0)!
   return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u{${code.toString(16)}}`

@@ -1,5 +1,5 @@
 // Chooses the syntax highlighting for a value.
-import { findSyntaxError, looksLikeJson } from './json-text.ts'
+import { findSyntaxError, looksLikeJson, type JsonSyntaxError } from './json-text.ts'
 import type { UiKey } from './key-names.ts'
 
 export type ValueLanguage = 'JSON' | 'YAML' | 'Text'
@@ -27,6 +27,11 @@ function looksLikeYaml(text: string): boolean {
 export function languageOf(text: string, key: UiKey, contentType = ''): ValueLanguage {
   if (/[/+]json\b/i.test(contentType)) return 'JSON'
   if (/[/+-]yaml\b/i.test(contentType) || /\.ya?ml$/i.test(key)) return 'YAML'
+  if (/\.json$/i.test(key)) return 'JSON'
   if (looksLikeJson(text) && findSyntaxError(text) === undefined) return 'JSON'
   return looksLikeYaml(text) ? 'YAML' : 'Text'
 }
+
+/** `text` is undefined for a value that is not UTF-8. */
+export const jsonFaultOf = (text: string | undefined): JsonSyntaxError | undefined =>
+  text === undefined ? { at: 0, line: 1, reason: 'the value is not UTF-8 text' } : findSyntaxError(text)

@@ -29,7 +29,7 @@ export function storeUrl(page: string, distance: number): string | undefined {
 }
 
 /** Lists `main` and the stores that the responding node knows. The list is empty if there is only `main`. */
-export function storeLinks({ self, stores }: StoreList, page: string): readonly StoreLink[] {
+export function storeLinks({ self, stores }: Pick<StoreList, 'self' | 'stores'>, page: string): readonly StoreLink[] {
   const others = self.offset === 0 ? stores : [self]
   if (others.length === 0) return []
   return [{ name: 'main', offset: 0 }, ...others].map(({ name, offset }) => ({

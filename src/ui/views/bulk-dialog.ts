@@ -96,8 +96,7 @@ function useBulkAction({ action, source, onClose }: DialogProps) {
       const cause = `a key has changed since it was shown${action === 'Delete' ? '' : ', or a new name is taken'}`
       report.current(`Nothing was written, because ${cause}. Check the updated list and try again.`)
     } catch (error) {
-      const isUnknown = error instanceof RequestError && error.isUnknown
-      report.current(`${messageOf(error)}${isUnknown ? ' The action may have been applied; check the keys.' : ''}`)
+      report.current(messageOf(error))
     } finally {
       setWaiting('')
     }

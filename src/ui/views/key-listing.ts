@@ -2,13 +2,12 @@
 // changes.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
-import { useObservable } from '../components/store.ts'
+import { Observable, useObservable } from '../components/store.ts'
 import type { UiKey } from '../model/key-names.ts'
 import { count, plural } from '../model/format.ts'
-import { health } from '../api-client/health.ts'
-import { listVersion } from '../api-client/keys.ts'
 import { findKeys, listPage, type KeyListRow } from '../api-client/listing.ts'
-import { RequestError } from '../api-client/request.ts'
+import { RequestError, storeRevision, writeCount } from '../api-client/request.ts'
+import { useIsBehind } from './outdated.ts'
 
 export interface KeyListing {
   /** The prefix that all rows share. */
@@ -24,6 +23,10 @@ export interface KeyListing {
   /** True while a search is still running. */
   readonly isSearching?: boolean
 }
+
+/** Incremented to read the list again. */
+const refreshCount = new Observable(0)
+const refresh = (): void => refreshCount.set(refreshCount.value + 1)
 
 type Show = (listing: Omit<KeyListing, 'prefix' | 'text'>) => void
 
@@ -57,7 +60,7 @@ function once(work: () => Promise<void>): () => void {
     // Keep the rows loaded so far. If the listing's revision has been compacted, reload from the start.
     work().catch((error: unknown) => {
       isDone = false
-      if (error instanceof RequestError && error.code === 'COMPACTED') listVersion.set(listVersion.value + 1)
+      if (error instanceof RequestError && error.code === 'COMPACTED') refresh()
     })
   }
 }
@@ -65,16 +68,17 @@ function once(work: () => Promise<void>): () => void {
 /** A search pauses after this many rows, until the user scrolls near the end. */
 const FOUND_STEP = 200
 
-/** Shows search results incrementally, page by page. */
-async function search(prefix: UiKey, text: string, signal: AbortSignal, show: Show): Promise<void> {
+/** Shows search results page by page, once there are `least` of them. */
+async function search(prefix: UiKey, text: string, least: number, signal: AbortSignal, show: Show): Promise<void> {
   const pages = findKeys(prefix, text, FOUND_STEP, signal)
   const rows: KeyListRow[] = []
   const searchMore = async (): Promise<void> => {
-    const wanted = rows.length + FOUND_STEP
+    const wanted = Math.max(least, rows.length + FOUND_STEP)
     while (rows.length < wanted) {
       const page = await pages.next()
       rows.push(...(page.value ?? []))
       const isSearching = page.done !== true
+      if (isSearching && rows.length < least) continue
       const note = `${plural(rows.length, 'result')}${isSearching ? ' …' : ''}`
       show({ rows: [...rows], failure: '', note, loadMore: undefined, isSearching })
       if (!isSearching) return
@@ -95,27 +99,38 @@ const TYPING_MS = 150
  * Returns the listing for a prefix and search text. While a new listing loads, it returns the previous one, or
  * undefined if there is none yet.
  */
-export function useListing(prefix: UiKey, text: string): KeyListing | undefined {
-  const version = useObservable(listVersion)
-  const revision = useObservable(health).status?.revision
+export function useListing(
+  prefix: UiKey,
+  text: string,
+): { listing: KeyListing | undefined; isBehind: boolean; refresh: () => void } {
+  const inputs = [prefix, text, useObservable(writeCount), useObservable(refreshCount)]
+  const revision = useObservable(storeRevision)
   const [listing, setListing] = useState<KeyListing>()
   const shown = useRef<KeyListing | undefined>(undefined)
   /** A reload fetches as many rows as were displayed, so that the list does not jump. */
   const length = shown.current?.prefix === prefix && shown.current.text === text ? shown.current.rows.length : 0
+  const isFollowed = text === '' && length <= FOLLOWED_MAX
+  // A newer revision waits for the read in progress. Otherwise a slow read of a busy store would never complete.
+  const followed = useRef({ revision, isReading: false }).current
+  if (isFollowed && !followed.isReading) followed.revision = revision
+  const isBehind = useIsBehind([...inputs, followed.revision]) && !isFollowed
   useEffect(() => {
+    followed.isReading = true
     const controller = new AbortController()
     const { signal } = controller
     const show: Show = (next) => {
+      if (signal.aborted) return
+      followed.isReading = next.failure !== ''
       shown.current = { prefix, text, ...next }
       setListing(shown.current)
     }
     const read = async (): Promise<void> => {
       try {
-        await (text === '' ? readFolder(prefix, length, signal, show) : search(prefix, text, signal, show))
+        await (text === '' ? readFolder(prefix, length, signal, show) : search(prefix, text, length, signal, show))
       } catch (error) {
         if (signal.aborted) return
-        // Keep any rows that are already displayed. The banner tells the user how old they are.
-        if (length === 0) show({ rows: [], failure: messageOf(error), note: '', loadMore: undefined })
+        const kept = length === 0 ? { rows: [], note: '', loadMore: undefined } : shown.current!
+        show({ ...kept, failure: messageOf(error) })
         timer = setTimeout(() => void read(), RETRY_MS)
       }
     }
@@ -124,6 +139,6 @@ export function useListing(prefix: UiKey, text: string): KeyListing | undefined 
       clearTimeout(timer)
       controller.abort()
     }
-  }, [prefix, text, version, text === '' && length <= FOLLOWED_MAX ? revision : undefined])
-  return listing
+  }, [...inputs, followed.revision])
+  return { listing, isBehind, refresh }
 }

@@ -5,25 +5,24 @@ import { html } from '../components/html.ts'
 import { useObservable } from '../components/store.ts'
 import { ageOf } from '../model/clock-reading.ts'
 import { age, count, duration, size } from '../model/format.ts'
+import type { LoadedKey } from '../model/key-edit.ts'
 import { useHealth } from '../api-client/health.ts'
-import type { LoadedKey } from '../api-client/keys.ts'
 import { nodeNow } from '../api-client/request.ts'
 
 interface Props {
   readonly entry: LoadedKey | undefined
-  readonly ttlMs: number | undefined
   readonly isNew: boolean
   /** The status of a write in progress. Empty if there is none. */
   readonly waiting: string
 }
 
-export function KeyMetadata({ entry, ttlMs, isNew, waiting }: Props) {
+export function KeyMetadata({ entry, isNew, waiting }: Props) {
   if (waiting !== '') return html`<p class="metadata" role="status"><b>${waiting}</b></p>`
   if (entry === undefined)
     return html`<p class="metadata">
       ${isNew ? 'Saving creates the key.' : 'This key does not exist. Saving creates it.'}
     </p>`
-  const { revision, version, value, contentType, origin } = entry
+  const { revision, version, value, contentType, origin, ttlMs } = entry
   return html`<p class="metadata">
     ${origin.atMs !== undefined && html`<${Age} atMs=${origin.atMs} by=${origin.by} />`}
     <span>revision ${revision}</span>

@@ -1,128 +1,145 @@
 // The panel for an open or new key: its value, metadata and actions.
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import { focusEditor, keyToFocus } from '../components/editor.ts'
 import { html } from '../components/html.ts'
 import { Icon, IconButton } from '../components/icons.ts'
 import { focusList } from '../components/list.ts'
 import { NameInput } from '../components/name-input.ts'
-import { notify } from '../components/notifications.ts'
+import { confirmAction, notify } from '../components/notifications.ts'
+import { navigate, route } from '../components/router.ts'
 import { usePolling, useObservable } from '../components/store.ts'
-import { labelOf, type UiKey } from '../model/key-names.ts'
+import { decodeText } from '../model/bytes.ts'
 import { count } from '../model/format.ts'
+import { canSave, hasConflict, hasDraft, isCompared, type EditState } from '../model/key-edit.ts'
+import { labelOf } from '../model/key-names.ts'
+import { jsonFaultOf, languageOf } from '../model/language.ts'
 import { download } from '../api-client/keys.ts'
 import { BulkMenu } from './bulk-dialog.ts'
 import { KeyMetadata } from './key-metadata.ts'
 import { KeyHistory } from './key-history.ts'
-import { KeySession, type EditorContent } from './key-session.ts'
+import { hasUnsavedEdits, type KeySession } from './key-session.ts'
+import { Outdated } from './outdated.ts'
 import { NoteInput } from './timeline.ts'
-import { ValueEditor, type ValueHandle } from './value-editor.ts'
+import { ValueEditor } from './value-editor.ts'
 
 interface Props {
-  /** The name of the open key. Undefined for a new key. */
-  readonly name: UiKey | undefined
-  /** The initial content of the name input for a new key. */
-  readonly firstName: UiKey
+  readonly session: KeySession
   readonly onClose: () => void
-  readonly onSaved: (name: UiKey) => void
   readonly isHistory: boolean
   readonly onHistory: (isHistory: boolean) => void
 }
 
-const EMPTY = new Uint8Array(0)
-const valueOf = ({ draft, entry }: EditorContent): Uint8Array<ArrayBuffer> => draft ?? entry?.value ?? EMPTY
-
 const isSaveKey = ({ key, ctrlKey, metaKey }: KeyboardEvent): boolean =>
   key.toLowerCase() === 's' && (ctrlKey || metaKey)
 
-/** Returns false, and prompts for a name, if the input is empty or ends with a slash. */
-function isNamed(typed: UiKey): boolean {
-  if (!/^$|\/$/.test(typed)) return true
-  notify('Enter a name for the new key.', { isError: true })
-  document.querySelector<HTMLElement>('.title .path')?.focus()
-  return false
+const notifyError = (error: unknown): void => notify(messageOf(error), { isError: true })
+
+function isJson({ isJson: wasJson, edit }: KeySession): boolean {
+  const { key, base } = edit.state
+  return wasJson || languageOf((base && decodeText(base.value)) ?? '', key, base?.contentType) === 'JSON'
 }
 
-export function KeyPanel({ name, firstName, onClose, onSaved, isHistory, onHistory }: Props) {
-  const [session] = useState(() => new KeySession(name))
-  const [newName, setNewName] = useState(firstName)
+/** Checks the name and the syntax, and then writes. Resolves with true if the value was saved. */
+async function saveWith(session: KeySession, action: 'save' | 'overwrite', note: string): Promise<boolean> {
+  const { edit } = session
+  const { key, isNew, text } = edit.state
+  if (action === 'save' && !canSave(edit.state)) return false
+  if (isNew && /^$|\/$/.test(key)) {
+    document.querySelector<HTMLElement>('.title .path')?.focus()
+    throw new Error('Enter a name for the new key.')
+  }
+  if (isNew && hasUnsavedEdits(key)) throw new Error('A key of this name has unsaved edits. Open it to save them.')
+  const fault = isJson(session) ? jsonFaultOf(decodeText(text)) : undefined
+  const question = fault && {
+    title: 'This is not valid JSON',
+    text: `Line ${fault.line}: ${fault.reason}. Save anyway?`,
+  }
+  if (question !== undefined && !(await confirmAction({ ...question, action: 'Save' }))) return false
+  const outcome = await edit[action](note)
+  if (outcome === 'done') notify(`Saved ${labelOf(key)}`)
+  if (outcome === 'conflict')
+    notifyError(`${labelOf(key)} was not saved, because it ${isNew ? 'already exists' : 'has changed'}.`)
+  return outcome === 'done'
+}
+
+export function KeyPanel({ session, onClose, isHistory, onHistory }: Props) {
+  const { edit } = session
   const [note, setNote] = useState('')
-  const { shown, isEdited, ttlMs, waiting, failure } = useObservable(session.state)
-  usePolling((signal) => session.follow(signal), 2_000, [session])
+  const state = useObservable(session.state)
+  const retrying = useObservable(session.retrying)
+  const { key, isNew, stored, editorId, isWriting, failure } = state
+  usePolling(() => edit.refresh(), 2_000, [])
+  // The form of a new key becomes the panel of that key, so that its editor keeps the focus.
   useEffect(() => {
-    session.open()
-    return () => session.close()
-  }, [session])
-  const isWanted = useObservable(keyToFocus) === name && name !== undefined && shown !== undefined && !isHistory
+    if (!isNew && route.value.isNew === true)
+      navigate({ view: 'keys', prefix: route.value.prefix, key }, { isStep: false })
+  }, [isNew])
+  const isWanted = useObservable(keyToFocus) === key && !isNew && editorId > 0 && !isHistory
   useEffect(() => {
     if (!isWanted) return
     keyToFocus.set(undefined)
     focusEditor()
   }, [isWanted])
-  if (shown === undefined) return html`<div class="empty">${failure || 'Loading …'}</div>`
+  if (editorId === 0) return html`<div class="empty">${failure || 'Loading …'}</div>`
 
-  const key = name ?? newName
-  const save = async (): Promise<void> => {
-    if (name === undefined && !isNamed(newName)) return
-    if (!(await session.save(key, note))) return
-    setNote('')
-    if (name === undefined) onSaved(key)
-  }
+  const save = (action: 'save' | 'overwrite'): void =>
+    void saveWith(session, action, note).then((isSaved) => isSaved && setNote(''), notifyError)
   const onKeyDown = (event: KeyboardEvent): void => {
     if ((event.target as Element).closest('dialog') !== null) return
-    if (isSaveKey(event)) void save()
+    if (isSaveKey(event)) save('save')
     else if (event.key !== 'Escape' || event.defaultPrevented) return
     else if (!focusList()) onClose()
     event.preventDefault()
+  }
+  const waiting = isWriting ? (retrying === '' ? 'Saving …' : `Retrying: ${retrying}`) : ''
+  const onReverted = (): void => {
+    onHistory(false)
+    void edit.refresh().then(() => edit.compare())
   }
   return html`
     <div class="panel" onKeyDown=${onKeyDown}>
       <header class="title">
         <${IconButton} icon="back" label="Back to the list" onClick=${onClose} />
-        ${name === undefined ? html`<${NameInput} label="Name of the new key" initial=${firstName} onName=${setNewName} onKeyDown=${onNameKeyDown} />` : html`<h1 title=${labelOf(name)}>${labelOf(name)}</h1>`}
-        <${Actions}
-          session=${session}
-          shown=${shown}
-          isHistory=${isHistory}
-          onHistory=${onHistory}
-          onClose=${onClose}
-        />
-        ${isEdited && !isHistory && html`<${NoteInput} note=${note} onNote=${setNote} />`}
-        <button class="primary" type="button" aria-disabled=${!session.canSave} onClick=${save}>Save</button>
+        ${isNew ? html`<${NameInput} label="Name of the new key" initial=${key} onName=${(name: string) => edit.rename(name)} onKeyDown=${onNameKeyDown} />` : html`<h1 title=${labelOf(key)}>${labelOf(key)}</h1>`}
+        <${Actions} session=${session} isHistory=${isHistory} onHistory=${onHistory} onClose=${onClose} />
+        ${hasDraft(state) && !isHistory && html`<${NoteInput} note=${note} onNote=${setNote} />`}
+        <button class="primary" type="button" aria-disabled=${!canSave(state)} onClick=${() => save('save')}>
+          Save
+        </button>
       </header>
-      <${KeyMetadata} entry=${shown.entry} ttlMs=${ttlMs} isNew=${name === undefined} waiting=${waiting} />
-      <${Warnings} session=${session} shown=${shown} />
-      ${
-        isHistory &&
-        name !== undefined &&
-        html`<${KeyHistory}
-          name=${name}
-          entry=${shown.entry}
-          onReverted=${() => {
-            onHistory(false)
-            void session.load()
-          }}
-        />`
-      }
+      <${KeyMetadata} entry=${stored} isNew=${isNew} waiting=${waiting} />
+      <${Outdated} failure=${failure} />
+      <${DraftNotice} session=${session} onOverwrite=${() => save('overwrite')} />
+      ${isHistory && !isNew && html`<${KeyHistory} name=${key} entry=${stored} onReverted=${onReverted} />`}
       <div class="value-box" hidden=${isHistory}>
-        <${Value} key=${shown.id} session=${session} shown=${shown} />
+        <${Value} key=${editorId} session=${session} />
       </div>
     </div>
   `
 }
 
-const Value = ({ session, shown }: { session: KeySession; shown: EditorContent }) => html`
-  <${ValueEditor}
-    id=${String(shown.id)}
-    name=${session.name ?? ''}
-    value=${valueOf(shown)}
-    contentType=${shown.entry?.contentType ?? ''}
-    isJson=${shown.isJson}
-    theirs=${shown.isConflict === true ? shown.entry?.value : undefined}
-    onEdited=${(isEdited: boolean) => session.edited(isEdited)}
-    onHandle=${(handle: ValueHandle) => (session.handle = handle)}
-    onDownload=${() => download(valueOf(shown), session.name ?? '')}
-  />
-`
+/** An editor starts with the text of that moment, and from then on only reports its changes. */
+function Value({ session }: { session: KeySession }) {
+  const { edit } = session
+  const { key, text, base, compared, editorId } = useMemo(() => edit.state, [])
+  const onEdited = (value: Uint8Array<ArrayBuffer>, isMeantAsJson: boolean): void => {
+    session.isJson = isMeantAsJson
+    edit.type(editorId, value)
+  }
+  return html`
+    <${ValueEditor}
+      id=${String(editorId)}
+      name=${key}
+      value=${text}
+      contentType=${base?.contentType ?? ''}
+      isJson=${useMemo(() => hasDraft(edit.state) && isJson(session), [])}
+      theirs=${compared?.value}
+      onEdited=${onEdited}
+      onDownload=${() => download(edit.state.text, key)}
+    />
+  `
+}
 
 function onNameKeyDown(event: KeyboardEvent): void {
   if (event.key !== 'Enter' || event.isComposing) return
@@ -131,71 +148,70 @@ function onNameKeyDown(event: KeyboardEvent): void {
   event.preventDefault()
 }
 
-/** Warns about concurrent changes and unsaved drafts. */
-function Warnings({ session, shown }: { session: KeySession; shown: EditorContent }) {
-  const { isNewer, disappearance } = useObservable(session.state)
-  const { entry, draft, isConflict } = shown
-  if (isNewer)
-    return html`<p class="strip warning" role="alert">
-      <span>${disappearance || 'Another client has changed this key'}.</span>
-      <button type="button" onClick=${() => void session.compare()}>Compare</button>
-    </p>`
-  if (draft === undefined) return null
-  const text =
-    isConflict !== true
-      ? 'This value has not been saved.'
-      : entry === undefined
-        ? `${disappearance} while you were editing. Saving will recreate it.`
-        : `Another client saved revision ${count(entry.revision)} while you were editing. Your version is in green, with line numbers, and theirs in red.`
-  return html`<p class=${isConflict === true ? 'strip warning' : 'strip'} role="alert">
-    <span>${text}</span>
-    <button type="button" onClick=${() => session.show({ entry })}>
-      ${isConflict === true ? 'Discard my changes' : 'Discard'}
-    </button>
+function conflictText(state: EditState): string {
+  const { stored, text, disappearance } = state
+  if (stored === undefined) return `${disappearance} while you were editing.`
+  const author = stored.origin.by === '' ? '' : ` by ${stored.origin.by}`
+  const change = `Revision ${count(stored.revision)} was saved${author} while you were editing.`
+  if (!isCompared(state)) return change
+  const isBinary = decodeText(text) === undefined || decodeText(stored.value) === undefined
+  return `${change} ${isBinary ? 'Binary values cannot be compared, so only yours is shown.' : 'Your version is in green, with line numbers, and theirs in red.'}`
+}
+
+/** Shows a conflict, or a draft that the editor has started with. */
+function DraftNotice({ session, onOverwrite }: { session: KeySession; onOverwrite: () => void }) {
+  const { edit } = session
+  const { state } = edit
+  const { stored, editorId, base } = state
+  const wasDraft = useMemo(() => hasDraft(state), [editorId, base?.revision])
+  const discard = (text: string) =>
+    html`<button key="discard" type="button" onClick=${() => edit.discard()}>${text}</button>`
+  if (!hasDraft(state)) return null
+  if (!hasConflict(state))
+    return (
+      wasDraft &&
+      html`<p class="strip" role="alert"><span>This value has not been saved.</span>${discard('Discard')}</p>`
+    )
+  const overwrite = stored === undefined ? 'Recreate the key' : `Overwrite revision ${count(stored.revision)}`
+  return html`<p class="strip warning" role="alert">
+    <span>${conflictText(state)}</span>
+    ${discard('Discard my changes')}
+    ${
+      isCompared(state)
+        ? html`<button key=${overwrite} class="danger" type="button" onClick=${onOverwrite}>${overwrite}</button>`
+        : html`<button key="compare" type="button" onClick=${() => edit.compare()}>Compare</button>`
+    }
   </p>`
 }
 
-interface ActionsProps {
-  readonly session: KeySession
-  readonly shown: EditorContent
-  readonly isHistory: boolean
-  readonly onHistory: (isHistory: boolean) => void
-  readonly onClose: () => void
-}
-
-function Actions({ session, shown, isHistory, onHistory, onClose }: ActionsProps) {
-  const { entry } = shown
+function Actions({ session: { edit }, isHistory, onHistory, onClose }: Props) {
+  const { key, isNew, stored } = edit.state
   const choose = async (event: Event): Promise<void> => {
     const input = event.target as HTMLInputElement
     const file = input.files?.[0]
-    if (file !== undefined)
-      session.show({ entry, draft: new Uint8Array(await file.arrayBuffer()), isJson: session.handle?.isJson })
+    if (file !== undefined) await edit.upload(new Uint8Array(await file.arrayBuffer()))
     input.value = ''
+  }
+  const remove = async (): Promise<void> => {
+    const shown = route.value
+    const outcome = await edit.remove()
+    if (outcome === 'conflict')
+      notifyError(`${labelOf(key)} was not deleted, because it has changed since it was shown.`)
+    if (outcome === 'done' && route.value === shown && !hasDraft(edit.state)) onClose()
   }
   return html`
     <label class="quiet" title="Upload a file as the value">
       <${Icon} name="upload" />
       <input type="file" aria-label="Upload a file as the value" onChange=${choose} />
     </label>
+    ${!isNew && html`<${IconButton} icon="clock" label="History" isOn=${isHistory} onClick=${() => onHistory(!isHistory)} />`}
     ${
-      session.name !== undefined &&
-      html`<${IconButton} icon="clock" label="History" isOn=${isHistory} onClick=${() => onHistory(!isHistory)} />`
-    }
-    ${
-      entry !== undefined &&
+      stored !== undefined &&
       html`
-        <${IconButton}
-          icon="download"
-          label="Download the value"
-          onClick=${() => download(valueOf(shown), entry.key)}
-        />
-        <${IconButton}
-          icon="trash"
-          label="Delete the key"
-          onClick=${async () => (await session.remove()) && onClose()}
-        />
+        <${IconButton} icon="download" label="Download the value" onClick=${() => download(edit.state.text, key)} />
+        <${IconButton} icon="trash" label="Delete the key" onClick=${() => void remove().catch(notifyError)} />
       `
     }
-    ${session.name !== undefined && html`<${BulkMenu} source=${{ name: session.name, isKey: true }} />`}
+    ${!isNew && html`<${BulkMenu} source=${{ name: key, isKey: true }} />`}
   `
 }

@@ -1,11 +1,12 @@
 // The Keys view: a list of folders and keys next to the open key.
 import type { ComponentChild } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
-import { focusEditor, keyToFocus } from '../components/editor.ts'
+import { focusEditor } from '../components/editor.ts'
 import { clock } from '../components/clock.ts'
 import { html } from '../components/html.ts'
 import { Icon, IconButton } from '../components/icons.ts'
+import { KeyName } from '../components/key-name.ts'
 import { focusList, List } from '../components/list.ts'
 import { notify } from '../components/notifications.ts'
 import { navigate, route } from '../components/router.ts'
@@ -22,7 +23,9 @@ import { BulkMenu } from './bulk-dialog.ts'
 import { useListing, type KeyListing } from './key-listing.ts'
 import { FolderHistory } from './folder-history.ts'
 import { KeyPanel } from './key-panel.ts'
+import { openSession } from './key-session.ts'
 import { useInitialFolder } from './login.ts'
+import { Outdated } from './outdated.ts'
 import { Welcome } from './welcome.ts'
 
 /** Opens the key with the typed name. Resolves with false if there is no such key. */
@@ -49,8 +52,9 @@ const jump = (typed: UiKey): void => {
 function useLinks(): void {
   useEffect(() => {
     const follow = (): void => {
-      const { view, prefix, key } = route.value
-      if (view === 'keys' && key === undefined && !/^$|\/$/.test(prefix)) openNamed(prefix).catch(() => {})
+      const { view, prefix, key, isNew } = route.value
+      if (view === 'keys' && key === undefined && isNew !== true && !/^$|\/$/.test(prefix))
+        openNamed(prefix).catch(() => {})
     }
     follow()
     addEventListener('hashchange', follow)
@@ -61,45 +65,36 @@ function useLinks(): void {
 const isEmptyStore = ({ prefix, text, rows, failure }: KeyListing): boolean =>
   prefix === '' && text === '' && rows.length === 0 && failure === ''
 
+const create = (firstName: UiKey): void => navigate({ view: 'keys', prefix: firstName, isNew: true })
+
 export function Keys() {
-  const { prefix, key, isHistory = false } = useObservable(route)
+  const { prefix, key, isHistory = false, isNew = false } = useObservable(route)
   const [text, setText] = useState('')
-  /** The initial name of the key being created. Undefined if no key is being created. */
-  const [created, create] = useState<UiKey>()
-  const listing = useListing(prefix, text)
+  const name = isNew ? prefix : key
+  const session = useMemo(() => (name === undefined ? undefined : openSession(name, isNew)), [name, isNew])
+  const { listing, isBehind, refresh } = useListing(prefix, text)
   useLinks()
   useInitialFolder()
   useEffect(() => setText(''), [prefix])
-  // A key that is opened by a jump or a link replaces the form for a new key.
-  const wanted = useObservable(keyToFocus)
-  useEffect(() => {
-    if (key !== undefined) create(undefined)
-  }, [key, wanted])
-  const folder = folderOf(prefix)
-  const show = (next: UiKey | undefined): void => {
-    create(undefined)
-    navigate({ view: 'keys', prefix, key: next })
-  }
+  const show = (next: UiKey | undefined): void => navigate({ view: 'keys', prefix, key: next })
   const showHistory = (next: boolean): void => navigate({ view: 'keys', prefix, key, isHistory: next })
-  const isNew = created !== undefined
   const isWelcome = listing !== undefined && isEmptyStore(listing)
   return html`
     <div class=${isNew || isWelcome || isHistory || key !== undefined ? 'split open' : 'split'}>
       <section class="side" aria-label="Keys">
-        <${Tools} prefix=${prefix} text=${text} onText=${setText} onCreate=${() => create(folder)} />
-        <${KeyList} listing=${listing} open=${isNew ? undefined : key} onOpen=${show} onCreate=${create} />
+        <${Tools} prefix=${prefix} text=${text} onText=${setText} onCreate=${() => create(folderOf(prefix))} />
+        <${KeyList} listing=${listing} open=${key} onOpen=${show} onCreate=${create} />
+        ${listing !== undefined && listing.rows.length + Number(isBehind) > 0 && html`<${Outdated} failure=${listing.failure} isBehind=${isBehind} onRefresh=${refresh} />`}
         <footer class="note">${listing?.note}</footer>
       </section>
       <section class="main" aria-label="Value">
         ${
-          isNew || key !== undefined
+          session !== undefined
             ? html`<${KeyPanel}
-                key=${isNew ? '' : key}
-                name=${isNew ? undefined : key}
-                firstName=${created ?? ''}
+                key=${session.id}
+                session=${session}
                 onClose=${() => show(undefined)}
-                onSaved=${show}
-                isHistory=${isHistory && !isNew}
+                isHistory=${isHistory}
                 onHistory=${showHistory}
               />`
             : isHistory
@@ -181,7 +176,7 @@ function emptyTextOf(listing: KeyListing | undefined, onCreate: (name: UiKey) =>
 function RowContent({ row: { name, entry }, folder }: { row: KeyListRow; folder: UiKey }) {
   return html`
     <${Icon} name=${entry === undefined ? 'folder' : 'key'} />
-    <span class="name" title=${labelOf(name)}>${labelOf(name.slice(folder.length)) || '(empty name)'}</span>
+    <${KeyName} name=${name} folder=${folder} />
     ${
       entry !== undefined &&
       html`

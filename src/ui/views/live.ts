@@ -1,29 +1,73 @@
 // The Live view: a pausable watch on a prefix.
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import { html } from '../components/html.ts'
 import { IconButton } from '../components/icons.ts'
+import { KeyName } from '../components/key-name.ts'
 import { List } from '../components/list.ts'
 import { navigate, route } from '../components/router.ts'
 import { PrefixInput } from '../components/prefix-input.ts'
 import { useObservable } from '../components/store.ts'
-import { labelOf, parentOf, type UiKey } from '../model/key-names.ts'
+import { parentOf, type UiKey } from '../model/key-names.ts'
 import { count, plural } from '../model/format.ts'
-import { watch, type LiveChange } from '../api-client/watch.ts'
+import { readChangeTime } from '../api-client/history.ts'
+import { PrefixWatch, type LiveChange, type LiveGap } from '../api-client/watch.ts'
 import { useInitialFolder } from './login.ts'
+import { Outdated, useFollowed } from './outdated.ts'
 
 /** Maximum number of changes kept in the list. */
 const CHANGES_MAX = 5_000
+const POLL_MS = 400
+
+type Row = (LiveChange | LiveGap) & { readonly id: string }
+
+class Feed {
+  readonly watch: PrefixWatch
+  /** Newest first. */
+  rows: readonly Row[] = []
+  changeCount = 0
+  #lastId = 0
+
+  constructor(prefix: UiKey) {
+    this.watch = new PrefixWatch(prefix, (items) => {
+      if (items.length === 0) return
+      this.changeCount += items.filter(({ kind }) => kind !== 'gap').length
+      const rows = items.slice(-CHANGES_MAX).map((item) => Object.assign(item, { id: String(++this.#lastId) }))
+      this.rows = [...rows.toReversed(), ...this.rows].slice(0, CHANGES_MAX)
+    })
+  }
+}
+
+/** It outlives the view, which continues where it left off. */
+let lastFeed: Feed | undefined
 
 export function Live() {
   const { prefix } = useObservable(route)
   const [isPaused, setPaused] = useState(false)
-  const { changes, seen, isLive, failure, clear } = useChanges(prefix, isPaused)
+  const feed = useMemo(() => (lastFeed = lastFeed?.watch.prefix === prefix ? lastFeed : new Feed(prefix)), [prefix])
+  const [clearings, setClearings] = useState(0)
+  const { found, failure } = useFollowed(
+    (signal) => feed.watch.catchUp(signal).then((isLive) => isLive && feed),
+    [feed],
+    POLL_MS,
+  )
+  // While the view is paused, changes are still collected, but the displayed list is not updated.
+  const { rows, changeCount } = useMemo(
+    () => ({ rows: feed.rows, changeCount: feed.changeCount }),
+    [feed, clearings, isPaused || feed.rows],
+  )
+  const clear = (): void => {
+    feed.rows = []
+    feed.changeCount = 0
+    setClearings(clearings + 1)
+  }
   useInitialFolder()
+  const state =
+    failure !== '' ? 'Interrupted' : found === feed ? 'Live' : found === false ? 'Catching up …' : 'Connecting …'
   return html`
     <section class="page live">
       <div class="tools">
         <${PrefixInput} view="live" prefix=${prefix} placeholder="Filter by prefix" />
-        <span class="hint" role="status">${isPaused ? 'Paused' : isLive ? 'Live' : 'Connecting …'}</span>
+        <span class="hint" role="status">${isPaused ? 'Paused' : state}</span>
         <${IconButton}
           icon=${isPaused ? 'play' : 'pause'}
           label=${isPaused ? 'Resume' : 'Pause'}
@@ -32,61 +76,37 @@ export function Live() {
         />
         <${IconButton} icon="trash" label="Clear the list" onClick=${clear} />
       </div>
+      ${rows.length > 0 && html`<${Outdated} failure=${failure} />`}
       <${List}
         label="changes"
         subject=${prefix}
-        items=${changes}
-        idOf=${({ revision, key }: LiveChange) => `${revision} ${key}`}
-        onOpen=${({ key }: LiveChange) => navigate({ view: 'keys', prefix: parentOf(key), key })}
-        render=${(change: LiveChange) => html`<${ChangeRow} change=${change} />`}
+        items=${rows}
+        idOf=${({ id }: Row) => id}
+        onOpen=${(row: Row) => row.kind !== 'gap' && navigate({ view: 'keys', prefix: parentOf(row.key), key: row.key })}
+        render=${(row: Row) => (row.kind === 'gap' ? html`<b class="gap" title=${row.reason}>${row.reason}</b>` : html`<${ChangeRow} change=${row} />`)}
         empty=${failure || 'Changes appear here as they happen.'}
       />
       <footer class="note">
-        ${plural(seen, 'change')}${seen > changes.length ? `, showing the last ${count(changes.length)}` : ''}
+        ${plural(changeCount, 'change')}${changeCount > rows.length ? `, showing the last ${count(rows.length)}` : ''}
       </footer>
     </section>
   `
 }
 
-const ChangeRow = ({ change: { kind, key, revision, value, at } }: { change: LiveChange }) => html`
-  <span class="hint number time">${new Date(at).toLocaleTimeString([], { hourCycle: 'h23' })}</span>
-  <span class="hint number revision">r${revision}</span>
-  <span class=${`kind ${kind}`}>${kind}</span>
-  <span class="name">${labelOf(key)}</span>
-  <span class="value">${value}</span>
-`
-
-/** While the view is paused, changes are still collected, but the displayed list is not updated. */
-function useChanges(prefix: UiKey, isPaused: boolean) {
-  const [shown, setShown] = useState<{ changes: readonly LiveChange[]; seen: number }>({ changes: [], seen: 0 })
-  const [state, setState] = useState({ isLive: false, failure: '' })
-  const newest = useRef<LiveChange[]>([])
-  const seen = useRef(0)
-  const clear = (): void => {
-    newest.current = []
-    seen.current = 0
-    setShown({ changes: [], seen: 0 })
-  }
+function ChangeRow({ change: { kind, key, revision, value, atMs } }: { change: LiveChange }) {
+  const [timeMs, setTime] = useState(atMs)
   useEffect(() => {
-    clear()
     const controller = new AbortController()
-    void watch(prefix, controller.signal, {
-      onChanges: (changes) => {
-        seen.current += changes.length
-        newest.current = [...changes.toReversed(), ...newest.current].slice(0, CHANGES_MAX)
-      },
-      onState: (isLive, failure) => setState({ isLive, failure }),
-    })
+    // Without a result, the row shows that its time is unknown.
+    if (atMs === undefined) readChangeTime(key, revision, controller.signal).then(setTime, () => {})
     return () => controller.abort()
-  }, [prefix])
-  useEffect(() => {
-    if (isPaused) return undefined
-    // There can be thousands of changes per second, so render at most ten times per second.
-    const timer = setInterval(
-      () => setShown((last) => (last.seen === seen.current ? last : { changes: newest.current, seen: seen.current })),
-      100,
-    )
-    return () => clearInterval(timer)
-  }, [isPaused])
-  return { ...shown, ...state, clear }
+  }, [])
+  const time = timeMs === undefined ? '–' : new Date(timeMs).toLocaleTimeString([], { hourCycle: 'h23' })
+  return html`
+    <span class="hint number time">${time}</span>
+    <span class="hint number revision">r${revision}</span>
+    <span class=${`kind ${kind}`}>${kind}</span>
+    <${KeyName} name=${key} />
+    <span class="value">${value}</span>
+  `
 }

@@ -8,13 +8,14 @@ import { html } from '../components/html.ts'
 import { confirmAction, notify } from '../components/notifications.ts'
 import { Page } from '../components/page.ts'
 import { route } from '../components/router.ts'
-import { usePolling, useObservable } from '../components/store.ts'
+import { useObservable } from '../components/store.ts'
 import { encodeKey, fromBase64url, keyOfDocument, keyOfText, labelOf, type UiKey } from '../model/key-names.ts'
 import { count, duration, holderOf, plural } from '../model/format.ts'
 import { readSelf } from '../api-client/account.ts'
-import { readJson, useHealth } from '../api-client/health.ts'
-import { write } from '../api-client/request.ts'
+import { readJson } from '../api-client/health.ts'
+import { write, writeCount } from '../api-client/request.ts'
 import { TimeLeft } from './key-metadata.ts'
+import { Outdated, useFollowed } from './outdated.ts'
 
 type Contender = ListedLock['holder'] & Partial<Pick<ListedWaiter, 'account' | 'waitedMs'>>
 
@@ -71,38 +72,35 @@ function useSoleKeys(leases: readonly Lease[] | undefined): ReadonlyMap<string, 
   return names
 }
 
+/** Skips the leases without keys, because every lock holder and waiter has one. */
+async function readLeases(signal: AbortSignal): Promise<Lease[]> {
+  const leases: Lease[] = []
+  let next = ''
+  do {
+    const page = await readJson<{ leases: Lease[]; cursor?: string }>(`/v1/leases?limit=1000${next}`, { signal })
+    leases.push(...page.leases.filter(({ keyCount }) => keyCount > 0))
+    next = page.cursor === undefined ? '' : `&cursor=${encodeURIComponent(page.cursor)}`
+  } while (next !== '' && leases.length <= SHOWN)
+  return leases
+}
+
+async function readAll(signal: AbortSignal): Promise<Found> {
+  const { locks, more } = await readJson<{ locks: ListedLock[]; more: boolean }>(`/v1/locks?limit=${SHOWN}`, { signal })
+  const leases = await readLeases(signal)
+  const { mode, roles } = await readSelf(signal)
+  const isFiltered = mode === 'enforce' && !roles.includes('admin')
+  return { locks, leases: leases.slice(0, SHOWN), isMore: more || leases.length > SHOWN, isFiltered }
+}
+
 export function Locks() {
-  const [found, setFound] = useState<Found>()
-  const [failure, setFailure] = useState('')
-  usePolling(
-    async (signal) => {
-      try {
-        const { locks, more } = await readJson<{ locks: ListedLock[]; more: boolean }>(`/v1/locks?limit=${SHOWN}`, {
-          signal,
-        })
-        const page = await readJson<{ leases: Lease[]; more: boolean }>(`/v1/leases?limit=${SHOWN}`, { signal })
-        const { mode, roles } = await readSelf(signal)
-        const isFiltered = mode === 'enforce' && !roles.includes('admin')
-        setFound({ locks, leases: page.leases, isMore: more || page.more, isFiltered })
-        setFailure('')
-      } catch (error) {
-        if (!signal.aborted) setFailure(messageOf(error))
-      }
-    },
-    2_000,
-    [],
-  )
+  const { found, failure } = useFollowed(readAll, [useObservable(writeCount)])
   const soleKeys = useSoleKeys(found?.leases)
   const { prefix } = useObservable(route)
-  // If the node is unreachable, the banner already reports it.
-  const isReachable = useHealth().failure === undefined
   if (found === undefined) return html`<${Page} label="Locks"><p class="empty">${failure || 'Loading …'}</p><//>`
   const { locks, leases, isMore, isFiltered } = found
-  // Hide leases without keys, because every lock holder and waiter has one.
-  const ofKeys = leases.filter(({ keyCount }) => keyCount > 0)
   return html`
     <${Page} label="Locks">
-      ${failure !== '' && isReachable && html`<p class="strip warning">${failure}</p>`}
+      <${Outdated} failure=${failure} />
       <${Table}
         title="Locks and elections"
         caveat=${isFiltered ? 'Without the admin permission, you see only the names that you may lock.' : undefined}
@@ -116,7 +114,7 @@ export function Locks() {
         title="Leases with keys"
         caveat=${isFiltered ? 'Without the admin permission, you cannot see the leases of other accounts.' : undefined}
         columns=${['Lease', 'Keys', 'TTL', 'Expiry', '']}
-        rows=${ofKeys.map((lease) => html`<${LeaseRow} key=${lease.id} lease=${lease} soleKey=${lease.keyCount === 1 ? soleKeys.get(lease.id) : undefined} />`)}
+        rows=${leases.map((lease) => html`<${LeaseRow} key=${lease.id} lease=${lease} soleKey=${lease.keyCount === 1 ? soleKeys.get(lease.id) : undefined} />`)}
       />
       ${isMore && html`<p class="hint">Showing the first ${count(SHOWN)} of each.</p>`}
     <//>
@@ -170,18 +168,21 @@ const Holder = ({ contender: { owner, token, account, waitedMs } }: { contender:
 const chainText = ({ name, name64, waitedMs }: NonNullable<ListedLock['possiblyWaitsFor']>): string =>
   `Possible chain: its process has waited at least ${duration(waitedMs)} for ${labelOf(keyOfDocument(name, name64))}. That may be an unrelated caller.`
 
+const contenderLines = (contenders: readonly Contender[]): ComponentChild =>
+  contenders.map((contender) => html`<div><${Holder} contender=${contender} /></div>`)
+
+/** The list of locks has only the first waiters of each, but with more details. */
+function Queue({ path, lock: { waiting, waiters = [] } }: { path: string; lock: ListedLock }) {
+  const { found, failure } = useFollowed((signal) => readJson<{ queue: Contender[] }>(path, { signal }), [waiting])
+  const queue = (found?.queue ?? waiters).map((one) => waiters.find(({ token }) => token === one.token) ?? one)
+  return html`<${Outdated} failure=${failure} />${contenderLines(queue.slice(0, SHOWN))}`
+}
+
 function LockRow({ lock, isForeign, isWanted }: { lock: ListedLock; isForeign: boolean; isWanted: boolean }) {
-  const { kind, name, name64, holder, account, heldMs, waiting, waiters, possiblyWaitsFor, remainingMs } = lock
-  const [queue, setQueue] = useState<readonly Contender[]>()
+  const { kind, name, name64, holder, account, heldMs, waiting, waiters = [], possiblyWaitsFor, remainingMs } = lock
+  const [isOpen, setOpen] = useState(false)
   const key: UiKey = keyOfDocument(name, name64)
   const path = `/v1/${kind}s/${encodeKey(key)}`
-  const toggle = (): void => {
-    if (queue !== undefined) setQueue(undefined)
-    else
-      readJson<{ queue: Contender[] }>(path)
-        .then((lock) => setQueue(lock.queue))
-        .catch((error: unknown) => notify(messageOf(error), { isError: true }))
-  }
   const release = (): Promise<void> =>
     confirmAndDelete(`${path}?token=${holder.token}`, {
       title: `Release ${labelOf(key)}?`,
@@ -201,13 +202,12 @@ function LockRow({ lock, isForeign, isWanted }: { lock: ListedLock; isForeign: b
         ${
           waiting === 0
             ? html`<span class="hint">no waiters</span>`
-            : kind === 'election'
-              ? plural(waiting, 'candidate')
-              : html`<button type="button" aria-expanded=${queue !== undefined} onClick=${toggle}>
-                  ${count(waiting)} waiting
-                </button>`
+            : html`<button type="button" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
+                ${kind === 'election' ? plural(waiting, 'candidate') : `${count(waiting)} waiting`}
+              </button>`
         }
-        ${(queue ?? waiters?.slice(0, 1))?.map((contender) => html`<div><${Holder} contender=${waiters?.find(({ token }) => token === contender.token) ?? contender} /></div>`)}
+        ${isOpen && waiting > waiters.length && kind === 'lock' ? html`<${Queue} path=${path} lock=${lock} />` : contenderLines(waiters.slice(0, isOpen ? undefined : 1))}
+        ${isOpen && waiting > waiters.length && kind === 'election' && html`<div class="hint">${`and ${count(waiting - waiters.length)} more`}</div>`}
       </td>
       <td><${TimeLeft} ms=${remainingMs} /></td>
       <td class="end">${!isForeign && html`<button type="button" onClick=${release}>Release</button>`}</td>
@@ -217,33 +217,36 @@ function LockRow({ lock, isForeign, isWanted }: { lock: ListedLock; isForeign: b
 
 const keyLink = (key: UiKey): ComponentChild => html`<a href=${`#/keys/?key=${encodeKey(key)}`}>${labelOf(key)}</a>`
 
+function LeaseKeys({ lease: { id, keyCount } }: { lease: Lease }) {
+  const { found = [], failure } = useFollowed((signal) => readLeaseKeys(id, signal), [keyCount])
+  return html`<${Outdated} failure=${failure} />${found.slice(0, SHOWN).map((key) => html`<div>${keyLink(key)}</div>`)}`
+}
+
+async function revokeLease(id: string): Promise<void> {
+  const keys = await readLeaseKeys(id)
+  const names = `${keys.slice(0, 5).map(labelOf).join(', ')}${keys.length > 5 ? ', …' : ''}`
+  await confirmAndDelete(`/v1/leases/${id}`, {
+    title: 'Revoke this lease?',
+    text: `This immediately deletes the lease and all its keys. It now has ${plural(keys.length, 'key')}: ${names}`,
+    action: 'Revoke',
+    isDangerous: true,
+  })
+}
+
 function LeaseRow({ lease, soleKey }: { lease: Lease; soleKey: UiKey | undefined }) {
   const { id, ttlMs, remainingMs, keyCount, account } = lease
-  const [keys, setKeys] = useState<readonly UiKey[]>()
-  const toggle = (): void => {
-    if (keys !== undefined) setKeys(undefined)
-    else
-      readLeaseKeys(id)
-        .then(setKeys)
-        .catch((error: unknown) => notify(messageOf(error), { isError: true }))
-  }
-  const revoke = (): Promise<void> =>
-    confirmAndDelete(`/v1/leases/${id}`, {
-      title: 'Revoke this lease?',
-      text: `This immediately deletes the lease and its ${plural(keyCount, 'key')}.`,
-      action: 'Revoke',
-      isDangerous: true,
-    })
+  const [isOpen, setOpen] = useState(false)
+  const revoke = (): void => void revokeLease(id).catch((error: unknown) => notify(messageOf(error), { isError: true }))
   return html`
     <tr>
       <td class="number">${id}${account !== undefined && html`<div class="hint">${account}</div>`}</td>
       <td>
         ${
           soleKey === undefined
-            ? html`<button type="button" aria-expanded=${keys !== undefined} onClick=${toggle}>
+            ? html`<button type="button" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
                   ${plural(keyCount, 'key')}
                 </button>
-                ${keys?.slice(0, SHOWN).map((key) => html`<div>${keyLink(key)}</div>`)}`
+                ${isOpen && html`<${LeaseKeys} lease=${lease} />`}`
             : keyLink(soleKey)
         }
       </td>

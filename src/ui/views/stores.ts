@@ -1,6 +1,6 @@
 // The store switcher in the header, and the table of stores in the Cluster view. Both are hidden without stores.
 import type { StoreStatus } from '../../api/json/stores.ts'
-import { storeList } from '../api-client/stores.ts'
+import { ownStore, storeList } from '../api-client/stores.ts'
 import { html } from '../components/html.ts'
 import { route } from '../components/router.ts'
 import { useObservable } from '../components/store.ts'
@@ -9,7 +9,8 @@ import { STORE_HEALTH, storeLinks, storeUrl } from '../model/stores.ts'
 
 /** Each store is a separate origin, so the browser keeps a separate token for it. */
 export function StoreSwitcher() {
-  const list = useObservable(storeList)
+  const self = useObservable(ownStore)
+  const list = useObservable(storeList) ?? (self && { self, stores: [] })
   const { view } = useObservable(route)
   const links = list === undefined ? [] : storeLinks(list, location.href)
   if (list === undefined || links.length === 0) return null
