@@ -58,7 +58,7 @@ if [[ $parts == *' platforms '* ]]; then
 fi
 [[ $parts == *' etcd '* ]] && from_conda etcd bin/etcd etcd
 [[ $parts == *' models '* ]] && debian+=(spin=spin)
-[[ $parts == *' applications '* ]] && debian+=(chromium=chromium)
+[[ $parts == *' clusters '* || $parts == *' applications '* ]] && debian+=(chromium=chromium)
 
 packages=$(missing "${debian[@]}")
 if [[ -n $packages ]]; then

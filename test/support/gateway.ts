@@ -8,9 +8,14 @@ export interface Gateway extends AsyncDisposable {
 }
 
 /** Forwards requests under `/store` with that prefix removed. Responds to all others with 404. */
-export async function openGateway(target: string, hiddenHeaders: readonly string[] = []): Promise<Gateway> {
+export async function openGateway(
+  target: string,
+  hiddenHeaders: readonly string[] = [],
+  addedHeaders: Readonly<Record<string, string>> = {},
+): Promise<Gateway> {
   const server = createServer((request, response) => {
-    const { url = '', method, headers } = request
+    const { url = '', method } = request
+    const headers = { ...request.headers, ...addedHeaders }
     if (!url.startsWith('/store/')) {
       response.writeHead(404).end('no such service')
       return

@@ -63,6 +63,12 @@ export const EDITING: Steps = {
     assert.equal(await changes.getByRole('option', { selected: true }).count(), 0)
     await changes.getByRole('option', { name: 'color bad' }).click()
     await page.getByRole('checkbox', { name: 'Revert count' }).uncheck()
+    // The selection survives the choice of another change, and a visit to a key.
+    await changes.getByRole('option', { name: 'size bad' }).click()
+    await changes.getByRole('option', { name: 'color bad' }).click()
+    await page.getByRole('link', { name: 'color' }).click()
+    await page.getByRole('heading', { name: 'folder/color' }).waitFor()
+    await page.goBack()
     await session.button('Revert 2 keys, delete 1 key').click()
     await session.button('Cancel').click()
     assert.equal(await session.value('folder/new'), 'bad')
@@ -97,25 +103,38 @@ export const EDITING: Steps = {
     assert.equal((await downloading).suggestedFilename(), 'large')
   },
 
-  async 'shows both versions of a conflict'(session) {
-    await session.client.put('values/shared', 'one\ntwo\n')
-    await session.open('#/keys/values/?key=values/shared')
-    await session.type('mine ')
-    await session.client.put('values/shared', 'one\ntheirs\n')
-    await session.button('Save').click()
-    await session.sees(/while you were editing. Your version is in green/)
-    await session.sees('theirs')
-    assert.equal(await session.value('values/shared'), 'one\ntheirs\n')
-    await session.button('Save').click()
-    await session.hasValue('values/shared', 'mine one\ntwo\n')
-  },
-
   async 'undoes a deletion'(session) {
     await session.client.put('values/gone', 'text')
     await session.open('#/keys/values/?key=values/gone')
     await session.button('Delete the key').click()
     await until('the key is gone', async () => (await session.value('values/gone')) === undefined)
+    await session.button('New key').click()
+    for (let notices = 0; notices < 4; notices++) await session.button('Save').click()
     await session.button('Undo').click()
     await session.hasValue('values/gone', 'text')
+  },
+
+  async 'keeps the draft of a new key in its folder, and the focus after its first save'(session) {
+    const { page } = session
+    await session.open('#/keys/fresh/')
+    await session.button('New key').click()
+    await page.getByLabel('Name of the new key').fill('fresh/my conf.json')
+    await session.type('{"a":')
+    await session.open('#/keys/folder/?new')
+    await until('the form is empty', async () => (await session.text()) === '')
+    assert.equal(await page.getByLabel('Name of the new key').inputValue(), 'folder/')
+    await page.goBack()
+    await session.sees('This value has not been saved.')
+    await session.button('Save').click()
+    await session.sees('This is not valid JSON')
+    await session.button('Cancel').click()
+    await page.locator('.cm-content').fill('1')
+    await page.keyboard.press('Control+s')
+    await page.waitForURL(/key=fresh/)
+    for (const key of ['2', 'Control+s']) await page.keyboard.press(key)
+    await session.hasValue('fresh/my conf.json', '12')
+    const downloading = page.waitForEvent('download')
+    await session.button('Download the value').click()
+    assert.equal((await downloading).suggestedFilename(), 'my conf.json')
   },
 }

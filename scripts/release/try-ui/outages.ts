@@ -21,6 +21,20 @@ export const OUTAGES: Steps = {
     await session.sees('All 3 members are up')
   },
 
+  async 'saves once if the response is lost and the leader changes before the retry'(session) {
+    const { cluster, page } = session
+    await session.open('#/keys/values/?key=values/edited')
+    await session.type('newer ')
+    const held = await session.holdSave()
+    await held.fetch()
+    const leader = await cluster.leader()
+    await leader.http('POST', '/v1/leader/transfer')
+    await held.abort()
+    await session.sees(/^version 3$/)
+    assert.equal(await session.value('values/edited'), 'newer new text')
+    assert.equal(await page.getByText('while you were editing').count(), 0)
+  },
+
   async 'shows changes, and pauses'(session) {
     await session.open('#/live/load/')
     await session.page
@@ -56,7 +70,7 @@ export const OUTAGES: Steps = {
     await session.sees(/Showing the local data of n1/)
     await session.sees(/^revision/)
     await session.open('#/cluster/')
-    await session.sees('Waiting for a leader')
+    await session.sees('Start or reconnect n2, n3.')
     assert.equal(await session.page.locator('.dot.good').count(), 0)
     await Promise.all(others.map((node) => node.exit()))
     for (const node of others) node.start()

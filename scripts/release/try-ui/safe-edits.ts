@@ -1,6 +1,5 @@
 // Steps that check that an edit changes nothing but what the user changed: lifetimes, content types and line endings.
 import assert from 'node:assert/strict'
-import type { Route } from 'playwright-core'
 import { until } from '../../../test/support/real-cluster.ts'
 import type { Steps, UiSession } from './session.ts'
 
@@ -65,7 +64,7 @@ export const SAFE_EDITS: Steps = {
     await openKey(session, 'safe/login')
     await session.type('b')
     await client.put('safe/login', 'a', { ttlMs: 6_000, contentType: 'text/x-login' })
-    await session.sees('This key expired.')
+    await session.sees('This key expired')
     // The draft remembers the key while another one is open.
     await openKey(session, 'safe/ttl')
     await openKey(session, 'safe/login')
@@ -76,7 +75,7 @@ export const SAFE_EDITS: Steps = {
     await session.sees('it will never expire')
     await session.button('Cancel').click()
     await session.button('History').click()
-    await session.button('Save').click()
+    await session.button('Recreate the key').click()
     await session.sees('it will never expire')
     assert.equal(await session.value('safe/login'), undefined)
     await session.button('Recreate without expiry').click()
@@ -114,7 +113,7 @@ export const SAFE_EDITS: Steps = {
     await session.client.put('safe/merged', 'a\r\nb\r\nc\r\nx\r\ny\r\n')
     await session.button('Save').click()
     await session.button('Use theirs').nth(1).click()
-    await session.button('Save').click()
+    await session.page.getByRole('button', { name: 'Overwrite' }).click()
     await session.hasValue('safe/merged', '!a\r\nb\r\nc\r\nx\r\ny\r\n')
   },
 
@@ -156,12 +155,9 @@ export const SAFE_EDITS: Steps = {
     await client.put('safe/typed', 'a')
     await openKey(session, 'safe/typed')
     await session.type('1')
-    const held: Route[] = []
-    await page.route(/lease=keep/, (route) => void held.push(route), { times: 1 })
-    await page.keyboard.press('Control+s')
-    await until('the write is sent', async () => held.length > 0)
+    const held = await session.holdSave()
     await page.keyboard.type('2')
-    await held[0]!.continue()
+    await held.continue()
     await session.sees('version 2')
     assert.equal(await session.value('safe/typed'), '1a')
     await page.keyboard.press('Control+s')

@@ -2,7 +2,7 @@
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { env } from 'node:process'
-import { chromium, type Browser, type Page } from 'playwright-core'
+import { chromium, type Browser, type Page, type Route } from 'playwright-core'
 import type { Client } from '../../../src/client/index.ts'
 import { until, type RealCluster } from '../../../test/support/real-cluster.ts'
 
@@ -30,8 +30,7 @@ export function launchBrowser(): Promise<Browser> {
  * Collects everything that must never happen on the page at `address`, such as script errors and requests to other
  * hosts.
  */
-export function watchFor(page: Page, address: string): string[] {
-  const faults: string[] = []
+export function watchFor(page: Page, address: string, faults: string[] = []): string[] {
   page.on('pageerror', (error) => faults.push(`an error: ${error.stack ?? error.message}`))
   page.on('dialog', (dialog) => {
     // Any other dialog would be caused by the key that contains HTML.
@@ -85,6 +84,19 @@ export class UiSession {
     await this.page.locator('.cm-content').click()
     await this.page.keyboard.press('Control+Home')
     await this.page.keyboard.type(text)
+  }
+
+  /** Returns the text in the editor. */
+  text(): Promise<string | null> {
+    return this.page.locator('.value-box .cm-content').textContent()
+  }
+
+  /** Saves the open key, and returns its request before the node has received it. */
+  async holdSave(): Promise<Route> {
+    let held: Route | undefined
+    await this.page.route(/lease=keep/, (route) => void (held = route), { times: 1 })
+    await this.page.keyboard.press('Control+s')
+    return until('the write is sent', async () => held)
   }
 
   async value(key: string): Promise<string | undefined> {

@@ -24,7 +24,7 @@ export async function tryStores(browser: Browser): Promise<void> {
     await switcher.selectOption('orders')
     await page.waitForURL(`${orders}/#/cluster/`)
     await page.getByRole('heading', { name: 'This node (orders.n1)' }).waitFor()
-    assert.equal(await switcher.inputValue(), 'orders')
+    assert.deepEqual([await switcher.inputValue(), await page.title()], ['orders', 'Cluster · orders · Quorate'])
     await page.getByRole('heading', { name: 'Add a member' }).waitFor({ state: 'hidden' })
     await page.getByRole('link', { name: 'Keys' }).click()
     await page.getByText('only-in-orders').first().waitFor()
