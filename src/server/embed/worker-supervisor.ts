@@ -49,8 +49,6 @@ export class WorkerSupervisor {
   private constructor(setup: EmbeddedSetup) {
     const { port1, port2: requests } = new MessageChannel()
     this.name = setup.config.name
-    this.server = new RemoteServer(port1)
-    port1.once('close', () => (this.server = undefined))
     // The application's Node.js flags must not affect the worker. An empty `execArgv` drops the command-line flags, but
     // NODE_OPTIONS still applies. If it contains --input-type, a file is rejected as the entry point, so the worker
     // evaluates a string that imports the file.
@@ -60,6 +58,9 @@ export class WorkerSupervisor {
       workerData: { setup, requests } satisfies WorkerSetup,
       transferList: [requests],
     })
+    // A listener would keep the process alive if the worker could not be created.
+    this.server = new RemoteServer(port1)
+    port1.once('close', () => (this.server = undefined))
     void this.#failed.promise.then(() => (this.server = undefined))
     this.#ended = new Promise((resolve) => this.#worker.once('exit', () => resolve()))
   }

@@ -21,5 +21,5 @@ it('explains a data directory, an empty key and an option that does not apply', 
   expect(await verify(node.dataDir)).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('quorate recover') })
   expect((await verify(file, '--key-file', key)).stderr).toContain('An existing backup needs its original key')
   const { exitCode = 0, stderr } = await verify(file, '--cluster', 'abc')
-  expect([exitCode, stderr]).toEqual([0, expect.stringMatching(/^warning: --cluster has no effect/)])
+  expect([exitCode, stderr]).toEqual([2, expect.stringMatching(/^error: --cluster has no effect/)])
 })

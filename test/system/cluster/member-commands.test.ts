@@ -65,5 +65,5 @@ it('removes the leader and another member in one change', async () => {
   const leaving = [joined.find((node) => node.name === name) ?? cluster.node(name), joined.at(-1)!]
   expect(await Promise.all(leaving.map((node) => node.exit()))).toEqual([7, 7])
   await quorate('put', 'greeting', 'bye')
-  expect(await quorate('member', 'remove', name, 'n4')).toBe('nothing to do: 2 voters, no more may fail\n')
+  await expect(quorate('member', 'remove', name, 'n4')).rejects.toThrow('nothing was removed')
 })

@@ -320,6 +320,15 @@ const SCENARIOS = {
     ])
   },
 
+  async 'Second restore of a lost cluster'(cluster) {
+    await stop(cluster)
+    await each(cluster, (node) => restoreFor(node, `quorate restore ${node.dataDir} ${asLost(node)} --accept-loss`))
+    const stopped = () => cluster.nodes.filter(({ isRunning }) => !isRunning)
+    await until('two nodes have exited', () => stopped().length === 2)
+    await allExit({ nodes: stopped() }, 7, /only one of the two may serve/)
+    return cluster.nodes.filter(({ isRunning }) => isRunning)
+  },
+
   async 'Entry that cannot be applied'(cluster) {
     // Stands in for a release with a bug: staging a change of one key throws.
     const bug = `const { set } = Map.prototype

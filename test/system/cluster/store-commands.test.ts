@@ -85,7 +85,7 @@ test('one new token works on all shards, also after a rescue', async () => {
 
   const peers = ['n4', 'n1'].map((name) => peerOf(cluster.machine(name).args)).join()
   const rescue = `auth rescue --store events --peer ${peers} --peer-secret-file ${file('secret')}`
-  writeFileSync(file('rescued'), await succeed('lost', rescue))
+  writeFileSync(file('rescued'), (await run([...rescue.split(' '), '--endpoints', endpoints()])).stdout)
   for (const shard of ['events.0', 'events.1'])
     expect(await succeed('rescued', `auth self --store ${shard}`)).toBe('admin: admin\n')
 })

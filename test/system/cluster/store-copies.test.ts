@@ -47,12 +47,12 @@ it('purge names the copies that a move and a restore have left, and keeps them',
   }
   const copies = [await copyOn('n2'), await copyOn('n1')]
 
-  const { code, stdout } = await quorate('purge', 'a', '--store', 'orders')
+  const { code, stdout } = await quorate('purge', 'a', '--force', '--store', 'orders')
   expect(code).toBe(0)
   for (const { path, machine } of copies) expect(stdout).toContain(`warning: ${path} on ${machine} is an earlier copy`)
   expect(await json('purge', '--status', '--store', 'orders')).toMatchObject({ complete: true, previousCopies: copies })
   expect((await json('purge', '--status')).previousCopies).toEqual(expect.arrayContaining(copies))
-  expect(await json('purge', 'a', '--store', 'events')).not.toHaveProperty('previousCopies')
+  expect(await json('purge', 'a', '--force', '--store', 'events')).not.toHaveProperty('previousCopies')
   for (const { path } of copies) expect(readdirSync(path)).toContain('identity')
 })
 
