@@ -44,7 +44,7 @@ function observe(command: Command, argv: readonly string[]): void {
       const before = previous.get(name)
       const [typed, value]: [string, unknown] = [`${option.long}=${String(text)}`, command.getOptionValue(name)]
       // The values are not shown, because they may be secrets.
-      const isExempt = command.name() === 'serve' && NEVER_FATAL.has(option.name())
+      const isExempt = command.name() === 'serve' && mayBeOverridden(option.name())
       if (before !== undefined && before.typed !== typed && !retains(value, before.value) && !isExempt)
         command.error(`error: ${option.long} was given more than once, but takes only one value`)
       previous.set(name, { typed, value })
@@ -52,6 +52,9 @@ function observe(command: Command, argv: readonly string[]): void {
   }
   for (const subcommand of command.commands) observe(subcommand, argv)
 }
+
+/** Start scripts append timings to override their defaults, and no data or access depends on those. */
+const mayBeOverridden = (setting: string): boolean => NEVER_FATAL.has(setting) || setting.endsWith('-ms')
 
 const retains = (value: unknown, earlier: unknown): boolean =>
   Array.isArray(value) && Array.isArray(earlier)
