@@ -156,8 +156,7 @@ it('a conflict survives further saves, and only an overwrite of the compared rev
   const { edit } = world
   world.type('mine')
   world.store('b')
-  expect(await world.run(edit.overwrite(''))).toBe('skipped')
-  expect(await world.run(edit.save(''))).toBe('conflict')
+  expect(await world.run(edit.overwrite(''))).toBe('conflict')
   expect([isCompared(edit.state), canSave(edit.state), await world.run(edit.save(''))]).toEqual([
     true,
     false,

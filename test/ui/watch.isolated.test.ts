@@ -31,7 +31,8 @@ async function follow(...responses) {
     vi.stubGlobal('fetch', async (url) => {
       found.starts.push(new URL(url).searchParams.get('revision'))
       const headers = { 'quorate-store': store, 'quorate-node': 'n1' }
-      if (store === 'compacted') return Response.json({ code: 'COMPACTED' }, { status: 410, headers })
+      if (store === 'compacted')
+        return Response.json({ code: 'COMPACTED', compactRevision: 50 }, { status: 410, headers })
       return new Response(
         streamOf(events, () => void found.cancelCount++),
         { headers },
@@ -59,12 +60,16 @@ it('delivers a revision that was interrupted only once', async () => {
 })
 
 it.each([
-  ['compacted', 'compacted'],
-  ['b', 'replaced'],
-])('shows a gap, and starts again, if the store is %s', async (store, reason) => {
-  const found = await follow(['a', progress(40)], [store, progress(40, 41), put(41)], ['b', progress(2)])
+  ['compacted', 'compacted', '50'],
+  ['b', 'replaced', null],
+])('shows a gap, and starts again, if the store is %s', async (store, reason, start) => {
+  const found = await follow(
+    ['a', progress(40)],
+    [store, progress(40, 41), put(41)],
+    [store === 'b' ? 'b' : 'a', progress(60)],
+  )
   expect(found.items).toEqual([{ kind: 'gap', reason: expect.stringContaining(reason) }])
-  expect(found).toMatchObject({ starts: [null, '41', null], results: [true, false, true] })
+  expect(found).toMatchObject({ starts: [null, '41', start], results: [true, false, true] })
 })
 
 it('gives a deletion the time of its arrival only if it has just happened', async () => {

@@ -19,7 +19,8 @@ export const CONFLICTS: Steps = {
     await page.keyboard.press('Control+s')
     await session.open('#/live/')
     await session.sees('Changes appear here')
-    await page.goBack()
+    await session.open('#/keys/')
+    await page.locator('.drafts').getByRole('link', { name: 'conflict/saved' }).click()
     await session.sees('while you were editing. Your version is in green')
     await session.button('Save').click({ force: true })
     const { revision } = await client.put('conflict/saved', 'one\nlater\n')
@@ -27,7 +28,7 @@ export const CONFLICTS: Steps = {
     await session.button('Compare').dblclick({ delay: 50 })
     await page.locator('.cm-deletedChunk', { hasText: 'later' }).waitFor()
     assert.equal((await client.get('conflict/saved'))?.revision, revision)
-    await page.getByRole('button', { name: 'Overwrite revision' }).click()
+    await session.confirm('Overwrite')
     await session.hasValue('conflict/saved', 'mine one\ntwo\n')
   },
 
@@ -45,7 +46,7 @@ export const CONFLICTS: Steps = {
     await page.getByRole('dialog').getByRole('button', { name: 'Revert' }).click()
     await session.hasValue('conflict/draft', 'one\ntwo\n')
     await page.locator('.cm-line', { hasText: 'mine one' }).waitFor()
-    await session.button('Discard my changes').click()
+    await session.confirm('Discard')
   },
 
   async 'takes no save of its own for a conflict'(session) {

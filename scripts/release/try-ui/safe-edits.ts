@@ -113,7 +113,7 @@ export const SAFE_EDITS: Steps = {
     await session.client.put('safe/merged', 'a\r\nb\r\nc\r\nx\r\ny\r\n')
     await session.button('Save').click()
     await session.button('Use theirs').nth(1).click()
-    await session.page.getByRole('button', { name: 'Overwrite' }).click()
+    await session.confirm('Overwrite')
     await session.hasValue('safe/merged', '!a\r\nb\r\nc\r\nx\r\ny\r\n')
   },
 
@@ -142,12 +142,12 @@ export const SAFE_EDITS: Steps = {
     await openKey(session, 'safe/small')
     await declinesInvalidJson(session)
     for (const buffer of [Buffer.from('{'), Buffer.from(large.slice(0, -1)), Buffer.of(0xff)]) {
-      await session.button('Discard').click()
+      await session.confirm('Discard')
       await page.locator('input[type=file]').setInputFiles({ name: 'value', mimeType: 'text/plain', buffer })
       await session.sees('This value has not been saved.')
       await declinesInvalidJson(session)
     }
-    await session.button('Discard').click()
+    await session.confirm('Discard')
   },
 
   async 'keeps text that is typed during a save, and can save the first value again'(session) {

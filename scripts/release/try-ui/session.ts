@@ -86,6 +86,12 @@ export class UiSession {
     await this.page.keyboard.type(text)
   }
 
+  /** Clicks a button, and then the one in its dialog. */
+  async confirm(action: string): Promise<void> {
+    await this.page.getByRole('button', { name: action }).click()
+    await this.page.getByRole('dialog').getByRole('button', { name: action }).click()
+  }
+
   /** Returns the text in the editor. */
   text(): Promise<string | null> {
     return this.page.locator('.value-box .cm-content').textContent()

@@ -34,6 +34,8 @@ export class RequestError extends Error {
   readonly retryable: boolean
   /** Whether a write may have been applied despite the error. */
   readonly isUnknown: boolean
+  /** With COMPACTED, the oldest revision that can still be read. */
+  readonly compactRevision: number | undefined
 
   constructor(status: number, problem: Readonly<Record<string, unknown>>) {
     super(typeof problem['detail'] === 'string' ? problem['detail'] : `The request failed with status ${status}.`)
@@ -42,6 +44,7 @@ export class RequestError extends Error {
     this.reason = problem['reason']
     this.retryable = problem['retryable'] === true
     this.isUnknown = problem['outcome'] === 'unknown'
+    this.compactRevision = problem['compactRevision'] as number | undefined
   }
 }
 

@@ -59,12 +59,16 @@ export class PrefixWatch {
       return await this.#read(AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]))
     } catch (error) {
       if (!(error instanceof RequestError) || error.code !== 'COMPACTED') throw error
-      return this.#restart('Changes are missing here, because the history was compacted before they were read.')
+      return this.#restart(
+        'Changes are missing here, because the history was compacted before they were read.',
+        error.compactRevision,
+      )
     }
   }
 
-  #restart(reason: string): false {
-    this.#through = undefined
+  /** Without a revision, the watch continues with the next change. */
+  #restart(reason: string, revision?: number): false {
+    this.#through = revision === undefined ? undefined : revision - 1
     this.#onItems([{ kind: 'gap', reason }])
     return false
   }

@@ -168,8 +168,8 @@ export class KeyEdit {
   }
 
   /** Replaces the change that the editor shows, but no later one. */
-  async overwrite(note: string): Promise<EditOutcome> {
-    return isCompared(this.#state) && !this.#state.isWriting ? this.#put(note) : 'skipped'
+  overwrite(note: string): Promise<EditOutcome> {
+    return isCompared(this.#state) && !this.#state.isWriting ? this.#put(note) : this.save(note)
   }
 
   #put(note: string): Promise<EditOutcome> {

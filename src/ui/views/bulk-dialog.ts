@@ -193,7 +193,7 @@ function Preview({ plan, isTooLarge }: { plan: BulkPlan; isTooLarge: boolean }) 
         ${names}`
     }
     ${skippedCount > 0 && html`<p class="strip warning">${skipped}</p>`}
-    ${action !== 'Delete' && keys.some(({ name }) => hasUnsavedEdits(name)) && html`<p class="strip warning">${unsaved}</p>`}
+    ${keys.some(({ name }) => hasUnsavedEdits(name)) && html`<p class="strip warning">${unsaved}</p>`}
     ${keys.length > 0 && html`<p class="hint">${history}</p>`}
   `
 }

@@ -1,5 +1,5 @@
 // The panel for an open or new key: its value, metadata and actions.
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useEffect, useMemo } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
 import { focusEditor, keyToFocus } from '../components/editor.ts'
 import { html } from '../components/html.ts'
@@ -14,12 +14,13 @@ import { count } from '../model/format.ts'
 import { canSave, hasConflict, hasDraft, isCompared, type EditState } from '../model/key-edit.ts'
 import { labelOf } from '../model/key-names.ts'
 import { jsonFaultOf, languageOf } from '../model/language.ts'
+import { useHealth } from '../api-client/health.ts'
 import { download } from '../api-client/keys.ts'
 import { BulkMenu } from './bulk-dialog.ts'
 import { KeyMetadata } from './key-metadata.ts'
 import { KeyHistory } from './key-history.ts'
 import { hasUnsavedEdits, type KeySession } from './key-session.ts'
-import { Outdated } from './outdated.ts'
+import { Outdated, REJECTED_PAUSE_MS } from './outdated.ts'
 import { NoteInput } from './timeline.ts'
 import { ValueEditor } from './value-editor.ts'
 
@@ -40,11 +41,15 @@ function isJson({ isJson: wasJson, edit }: KeySession): boolean {
   return wasJson || languageOf((base && decodeText(base.value)) ?? '', key, base?.contentType) === 'JSON'
 }
 
-/** Checks the name and the syntax, and then writes. Resolves with true if the value was saved. */
-async function saveWith(session: KeySession, action: 'save' | 'overwrite', note: string): Promise<boolean> {
+/** Checks the name and the syntax, and then writes. */
+async function saveWith(session: KeySession, action: 'save' | 'overwrite'): Promise<void> {
   const { edit } = session
-  const { key, isNew, text } = edit.state
-  if (action === 'save' && !canSave(edit.state)) return false
+  const { key, isNew, text, stored, isWriting } = edit.state
+  if (action === 'save' ? !canSave(edit.state) : isWriting) return
+  if (action === 'overwrite' && stored !== undefined) {
+    const question = { title: `Overwrite revision ${count(stored.revision)}?`, text: 'Your version replaces theirs.' }
+    if (!(await confirmAction({ ...question, action: 'Overwrite', isDangerous: true }))) return
+  }
   if (isNew && /^$|\/$/.test(key)) {
     document.querySelector<HTMLElement>('.title .path')?.focus()
     throw new Error('Enter a name for the new key.')
@@ -55,21 +60,32 @@ async function saveWith(session: KeySession, action: 'save' | 'overwrite', note:
     title: 'This is not valid JSON',
     text: `Line ${fault.line}: ${fault.reason}. Save anyway?`,
   }
-  if (question !== undefined && !(await confirmAction({ ...question, action: 'Save' }))) return false
-  const outcome = await edit[action](note)
+  if (question !== undefined && !(await confirmAction({ ...question, action: 'Save' }))) return
+  const outcome = await edit[action](session.note.value)
+  if (outcome === 'done') session.note.set('')
   if (outcome === 'done') notify(`Saved ${labelOf(key)}`)
   if (outcome === 'conflict')
     notifyError(`${labelOf(key)} was not saved, because it ${isNew ? 'already exists' : 'has changed'}.`)
-  return outcome === 'done'
 }
 
 export function KeyPanel({ session, onClose, isHistory, onHistory }: Props) {
   const { edit } = session
-  const [note, setNote] = useState('')
+  const note = useObservable(session.note)
   const state = useObservable(session.state)
   const retrying = useObservable(session.retrying)
   const { key, isNew, stored, editorId, isWriting, failure } = state
-  usePolling(() => edit.refresh(), 2_000, [])
+  const isRejected = useHealth().failure === undefined && failure !== ''
+  usePolling(() => edit.refresh(), isRejected ? REJECTED_PAUSE_MS : 2_000, [isRejected, isHistory])
+  const save = (action: 'save' | 'overwrite'): void => void saveWith(session, action).catch(notifyError)
+  useEffect(() => {
+    const onSaveKey = (event: KeyboardEvent): void => {
+      if (!isSaveKey(event)) return
+      event.preventDefault()
+      if (document.querySelector('dialog[open]') === null) save('save')
+    }
+    addEventListener('keydown', onSaveKey)
+    return () => removeEventListener('keydown', onSaveKey)
+  }, [])
   // The form of a new key becomes the panel of that key, so that its editor keeps the focus.
   useEffect(() => {
     if (!isNew && route.value.isNew === true)
@@ -83,13 +99,10 @@ export function KeyPanel({ session, onClose, isHistory, onHistory }: Props) {
   }, [isWanted])
   if (editorId === 0) return html`<div class="empty">${failure || 'Loading …'}</div>`
 
-  const save = (action: 'save' | 'overwrite'): void =>
-    void saveWith(session, action, note).then((isSaved) => isSaved && setNote(''), notifyError)
   const onKeyDown = (event: KeyboardEvent): void => {
     if ((event.target as Element).closest('dialog') !== null) return
-    if (isSaveKey(event)) save('save')
-    else if (event.key !== 'Escape' || event.defaultPrevented) return
-    else if (!focusList()) onClose()
+    if (event.key !== 'Escape' || event.defaultPrevented) return
+    if (!focusList()) onClose()
     event.preventDefault()
   }
   const waiting = isWriting ? (retrying === '' ? 'Saving …' : `Retrying: ${retrying}`) : ''
@@ -103,7 +116,7 @@ export function KeyPanel({ session, onClose, isHistory, onHistory }: Props) {
         <${IconButton} icon="back" label="Back to the list" onClick=${onClose} />
         ${isNew ? html`<${NameInput} label="Name of the new key" initial=${key} onName=${(name: string) => edit.rename(name)} onKeyDown=${onNameKeyDown} />` : html`<h1 title=${labelOf(key)}>${labelOf(key)}</h1>`}
         <${Actions} session=${session} isHistory=${isHistory} onHistory=${onHistory} onClose=${onClose} />
-        ${hasDraft(state) && !isHistory && html`<${NoteInput} note=${note} onNote=${setNote} />`}
+        ${hasDraft(state) && !isHistory && html`<${NoteInput} note=${note} onNote=${(typed: string) => session.note.set(typed)} />`}
         <button class="primary" type="button" aria-disabled=${!canSave(state)} onClick=${() => save('save')}>
           Save
         </button>
@@ -164,12 +177,16 @@ function DraftNotice({ session, onOverwrite }: { session: KeySession; onOverwrit
   const { state } = edit
   const { stored, editorId, base } = state
   const wasDraft = useMemo(() => hasDraft(state), [editorId, base?.revision])
-  const discard = (text: string) =>
-    html`<button key="discard" type="button" onClick=${() => edit.discard()}>${text}</button>`
-  if (!hasDraft(state)) return null
+  // Both buttons ask, because they can appear under the pointer or get the focus during a repeated click.
+  const onDiscard = async (): Promise<void> => {
+    const question = { title: 'Discard your edits?', text: 'The editor returns to the stored value.' }
+    if (await confirmAction({ ...question, action: 'Discard', isDangerous: true })) edit.discard()
+  }
+  const discard = (text: string) => html`<button key="discard" type="button" onClick=${onDiscard}>${text}</button>`
   if (!hasConflict(state))
     return (
       wasDraft &&
+      hasDraft(state) &&
       html`<p class="strip" role="alert"><span>This value has not been saved.</span>${discard('Discard')}</p>`
     )
   const overwrite = stored === undefined ? 'Recreate the key' : `Overwrite revision ${count(stored.revision)}`

@@ -15,6 +15,7 @@ import { PrefixInput } from '../components/prefix-input.ts'
 import { useObservable } from '../components/store.ts'
 import { folderOf, labelOf, parentOf, spellingsOf, childFolderOf, type UiKey } from '../model/key-names.ts'
 import type { Attribution } from '../model/history.ts'
+import { hashOf } from '../model/route.ts'
 import { age, shortSize } from '../model/format.ts'
 import { readMetadata } from '../api-client/keys.ts'
 import type { KeyListRow } from '../api-client/listing.ts'
@@ -23,7 +24,7 @@ import { BulkMenu } from './bulk-dialog.ts'
 import { useListing, type KeyListing } from './key-listing.ts'
 import { FolderHistory } from './folder-history.ts'
 import { KeyPanel } from './key-panel.ts'
-import { openSession } from './key-session.ts'
+import { openSession, otherDrafts, type KeySession } from './key-session.ts'
 import { useInitialFolder } from './login.ts'
 import { Outdated } from './outdated.ts'
 import { Welcome } from './welcome.ts'
@@ -85,6 +86,7 @@ export function Keys() {
         <${Tools} prefix=${prefix} text=${text} onText=${setText} onCreate=${() => create(folderOf(prefix))} />
         <${KeyList} listing=${listing} open=${key} onOpen=${show} onCreate=${create} />
         ${listing !== undefined && listing.rows.length + Number(isBehind) > 0 && html`<${Outdated} failure=${listing.failure} isBehind=${isBehind} onRefresh=${refresh} />`}
+        <${Drafts} sessions=${otherDrafts(session)} />
         <footer class="note">${listing?.note}</footer>
       </section>
       <section class="main" aria-label="Value">
@@ -114,6 +116,23 @@ export function Keys() {
       </section>
     </div>
   `
+}
+
+function Drafts({ sessions }: { sessions: readonly KeySession[] }) {
+  const links = sessions.map(
+    ({
+      folder,
+      edit: {
+        state: { key, isNew },
+      },
+    }) => {
+      const address = hashOf(
+        isNew ? { view: 'keys', prefix: folder, isNew } : { view: 'keys', prefix: parentOf(key), key },
+      )
+      return html`<a href=${address}>${isNew ? `${labelOf(key)} (new)` : labelOf(key)}</a>`
+    },
+  )
+  return links.length > 0 && html`<p class="strip drafts">Unsaved edits: ${links}</p>`
 }
 
 /** Returns the value that preceded the current one. */

@@ -13,7 +13,7 @@ import { encodeKey, fromBase64url, keyOfDocument, keyOfText, labelOf, type UiKey
 import { count, duration, holderOf, plural } from '../model/format.ts'
 import { readSelf } from '../api-client/account.ts'
 import { readJson } from '../api-client/health.ts'
-import { write, writeCount } from '../api-client/request.ts'
+import { isNodeStatus, write, writeCount } from '../api-client/request.ts'
 import { TimeLeft } from './key-metadata.ts'
 import { Outdated, useFollowed } from './outdated.ts'
 
@@ -154,7 +154,10 @@ async function confirmAndDelete(path: string, question: Parameters<typeof confir
     await write(path, { method: 'DELETE' }, () => {})
     notify('Done')
   } catch (error) {
-    notify(messageOf(error), { isError: true })
+    const isGone = isNodeStatus(error, 404)
+    notify(isGone ? 'Nothing was changed, because it was released or expired in the meantime.' : messageOf(error), {
+      isError: true,
+    })
   }
 }
 

@@ -46,7 +46,9 @@ export function Login() {
       <h1>
         ${`${store === undefined || store.offset === 0 ? 'This cluster' : `The store ${store.name}`} requires a token`}
       </h1>
-      <p>The token is kept only until you close this tab.</p>
+      <p>
+        ${`Enter a token of the store ${store?.name ?? 'that you want to open'}. It is kept only until you close this tab.`}
+      </p>
       ${hasUnsavedEdits() && html`<p>Your unsaved edits are kept. Log in again to save them.</p>`}
       <input
         type="password"
@@ -85,7 +87,8 @@ export function useInitialFolder(): void {
 }
 
 function logOut(): void {
-  token.set('')
+  // With unsaved edits, the user can still cancel the reload.
+  addEventListener('pagehide', () => token.set(''))
   location.reload()
 }
 

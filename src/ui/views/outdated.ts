@@ -4,7 +4,10 @@ import { messageOf } from '../../lib/errors.ts'
 import { html } from '../components/html.ts'
 import { useObservable, usePolling } from '../components/store.ts'
 import { useHealth } from '../api-client/health.ts'
-import { storeRevision } from '../api-client/request.ts'
+import { isNodeStatus, storeRevision } from '../api-client/request.ts'
+
+/** `doctor` would report a page whose requests are rejected more often. */
+export const REJECTED_PAUSE_MS = 15_000
 
 interface Followed<T> {
   /** The last result. Undefined until there is one. */
@@ -22,10 +25,11 @@ export function useFollowed<T>(
   const [followed, setFollowed] = useState<Followed<T>>({ found: undefined, failure: '' })
   const follow = async (signal: AbortSignal): Promise<void> => {
     const next = await read(signal).then(
-      (found) => ({ found, failure: '' }),
-      (error: unknown) => ({ failure: messageOf(error) }),
+      (found) => ({ found, failure: '', isDenied: false }),
+      (error: unknown) => ({ failure: messageOf(error), isDenied: isNodeStatus(error, 403) }),
     )
     if (!signal.aborted) setFollowed((last) => ({ ...last, ...next }))
+    if (next.isDenied) await new Promise((resolve) => setTimeout(resolve, REJECTED_PAUSE_MS))
   }
   usePolling(follow, pauseMs, inputs)
   return followed
