@@ -104,7 +104,9 @@ describe.each(WITH_VALUES)('$words', ({ words, command }) => {
       const { options, stderr } = await twice(second)
       const isRejected = stderr.includes(`${option.long} was given more than once`)
       const isCollected = (option.variadic || option.parseArg?.(second, option.parseArg(first))?.length === 2) ?? false
-      const isExempt = words[0] === 'serve' && (NEVER_FATAL.has(option.name()) || option.name().endsWith('-ms'))
+      const isExempt =
+        words[0] === 'serve' &&
+        (NEVER_FATAL.has(option.name()) || /-(ms|size|reserve|limit|bytes)$/.test(option.name()))
       expect(isRejected || isCollected || isExempt, `${option.long}: ${stderr}`).toBe(true)
       if (isRejected) expect([options, isExempt]).toEqual([undefined, false])
       expect((await twice(first)).stderr).not.toContain('more than once')

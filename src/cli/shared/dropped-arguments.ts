@@ -3,7 +3,7 @@
 import type { EventEmitter } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import type { Command, Option } from 'commander'
-import { NEVER_FATAL } from '../../server/config/settings.ts'
+import { NEVER_FATAL, SETTING_NAMES, settingOf } from '../../server/config/settings.ts'
 import { misspellingOf } from '../../server/config/unknown-variables.ts'
 import { ignoredArgument, removalError } from './ignored-arguments.ts'
 
@@ -44,7 +44,7 @@ function observe(command: Command, argv: readonly string[]): void {
       const before = previous.get(name)
       const [typed, value]: [string, unknown] = [`${option.long}=${String(text)}`, command.getOptionValue(name)]
       // The values are not shown, because they may be secrets.
-      const isExempt = command.name() === 'serve' && mayBeOverridden(option.name())
+      const isExempt = command.name() === 'serve' && OVERRIDABLE.has(option.name())
       if (before !== undefined && before.typed !== typed && !retains(value, before.value) && !isExempt)
         command.error(`error: ${option.long} was given more than once, but takes only one value`)
       previous.set(name, { typed, value })
@@ -53,8 +53,11 @@ function observe(command: Command, argv: readonly string[]): void {
   for (const subcommand of command.commands) observe(subcommand, argv)
 }
 
-/** Start scripts append timings to override their defaults, and no data or access depends on those. */
-const mayBeOverridden = (setting: string): boolean => NEVER_FATAL.has(setting) || setting.endsWith('-ms')
+/** Start scripts append a size or a timing to override their own default. The other settings select data or access. */
+const OVERRIDABLE: ReadonlySet<string> = new Set([
+  ...NEVER_FATAL,
+  ...SETTING_NAMES.filter((name) => ['size', 'milliseconds'].includes(settingOf(name).kind)),
+])
 
 const retains = (value: unknown, earlier: unknown): boolean =>
   Array.isArray(value) && Array.isArray(earlier)
