@@ -20,6 +20,7 @@ const LEADERSHIP_ATTEMPTS = 3
 type ChildQuery = 'report' | 'metrics'
 
 export interface ChildExit {
+  readonly signal?: NodeJS.Signals | null
   /** Null if the process was killed or could not be started. */
   readonly code: number | null
   /** Completes the sentence "The node ...". */
@@ -47,7 +48,11 @@ export class Child {
     this.exited = new Promise<ChildExit>((resolve) => {
       child.on('error', ({ message }) => resolve({ code: null, description: `could not be started: ${message}` }))
       child.once('exit', (code, signal) =>
-        resolve({ code, description: signal === null ? `exited with code ${code}` : `was terminated by ${signal}` }),
+        resolve({
+          code,
+          signal,
+          description: signal === null ? `exited with code ${code}` : `was terminated by ${signal}`,
+        }),
       )
     })
     void this.exited.then(({ description }) => this.#calls.close(new Error(`the node ${description}`)))

@@ -195,7 +195,10 @@ it('a node that fails to close exits with 1', async () => {
   it.closed.reject(new Error('disk on fire'))
   await exited(it.host)
   expect(it.host.exits).toEqual([1])
-  expect(it.lines.at(-1)).toMatchObject({ msg: 'shutdown failed', err: { message: 'disk on fire' } })
+  expect(it.lines.at(-1)).toMatchObject({
+    msg: expect.stringMatching(/^shutdown failed: ./),
+    err: { message: 'disk on fire' },
+  })
 })
 
 it('a node that stops itself exits with 1 and logs the reason', async () => {

@@ -17,20 +17,20 @@ interface SegmentWriter {
   readonly preambleOf: (copy: LogCopy, after: number) => Preamble
 }
 
-/** Rejects with the reason if the archive cannot be continued. */
-export async function writeFinalSegments(cluster: string, writer: SegmentWriter): Promise<void> {
+/** Resolves with false if there is no base backup. Rejects with the reason if the archive cannot be continued. */
+export async function writeFinalSegments(cluster: string, writer: SegmentWriter): Promise<boolean> {
   const { source, archive, surveyor, history, onWritten, preambleOf } = writer
   const survey = await surveyor.survey(cluster)
-  if (survey === undefined) throw new Error('there is no complete base backup yet')
+  if (survey === undefined) return false
   if (survey.end < source.lastPurgeIndex()) throw new Error('no base backup has been completed since the last purge')
   const missing = await source.copyLog(survey.end)
-  if (missing === undefined) return
+  if (missing === undefined) return true
   if (missing === 'compacted') throw new Error('its log no longer reaches back to the end of the backups')
   try {
     await history.compareStopped(cluster, missing.state)
   } catch (error) {
     // Another node has archived even more.
-    if (error instanceof ArchiveAhead) return
+    if (error instanceof ArchiveAhead) return true
     throw error
   }
   if (!history.isConfirmed) throw new Error('it cannot confirm that the backups have the history of this cluster')
@@ -45,4 +45,5 @@ export async function writeFinalSegments(cluster: string, writer: SegmentWriter)
     onWritten()
     copy = await source.copyLog(last)
   }
+  return true
 }

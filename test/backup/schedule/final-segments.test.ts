@@ -31,12 +31,12 @@ async function bucketOf(history) {
   return bucket
 }
 
-/** Stops a node that never had the backup duty. Resolves with its warnings. */
+/** Stops a node that never had the backup duty. Resolves with its warnings and its error. */
 async function stop(bucket, source) {
   source.hasDuty = false
   const { scheduler, warnings } = new SchedulerHarness(source, new Archive(bucket.direct, undefined))
   await scheduler.close()
-  await scheduler.finish(1_000)
+  await scheduler.finish(1_000).catch(({ message }) => warnings.push(`error: ${message}`))
   return warnings
 }
 
@@ -57,11 +57,13 @@ it.each([
   ['cannot confirm', 'ab c', async () => Object.assign(await sourceOf('abxy'), { compactedIndex: 3 })],
   ['no longer reaches back', 'ab', async () => Object.assign(await sourceOf('abcd'), { compactedIndex: 3 })],
   ['since the last purge', 'ab', async () => Object.assign(await sourceOf('abcd'), { lastPurgeIndex: () => 4 })],
-  ['no complete base backup', undefined, () => sourceOf('ab')],
+  ['before the first base backup', undefined, () => sourceOf('ab')],
 ])('writes nothing, and reports: %s', async (reason, archived, open) => {
   const bucket = archived === undefined ? new Bucket() : await bucketOf(archived)
   const names = [...bucket.objects.keys()]
-  expect(await stop(bucket, await open())).toEqual([expect.stringContaining(reason)])
+  expect(await stop(bucket, await open())).toEqual([
+    expect.stringMatching(`^${archived === undefined ? 'this' : 'error'}.*${reason}`),
+  ])
   expect([...bucket.objects.keys()]).toEqual(names)
 })
 
@@ -93,7 +95,7 @@ it('the writer archives a burst before its interval has passed, but not a single
 
 it.each([
   [10_000, undefined],
-  [2_000, expect.stringContaining('the time ran out')],
+  [2_000, expect.stringContaining('did not store them in time')],
 ])('a slow destination may take longer than a silent one, up to %i ms in all', async (totalMs, failure) => {
   const [bucket, source] = [await bucketOf('ab'), withSmallSegments(await sourceOf('abcdefg'))]
   source.hasDuty = false

@@ -1,10 +1,12 @@
 // Tests that scheduled backups have every acknowledged write after an orderly stop, and that they cannot prevent one.
+import { readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
 import { KEYS, MockS3, REGION } from '../../backup/schedule/mock-s3.ts'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
 import { run } from '../../cli/data-harness.ts'
 import { RealCluster, until } from '../../support/real-cluster.ts'
+import { StoreCluster } from '../../support/store-cluster.ts'
 
 let cluster
 afterEach(() => cluster.close())
@@ -44,7 +46,7 @@ it.each(['together', 'one by one'])('three nodes that stop %s archive every writ
   for (const { output } of cluster.nodes) expect(output).not.toContain('could not add its last writes')
 })
 
-it('a destination that does not respond is reported, and the node still stops in order', async () => {
+it('a destination that does not respond makes the stop fail, but does not prevent it', async () => {
   const mock = await MockS3.start()
   mock.encryption = 'AES256'
   const place = ['--backup-to', 's3://backups/q', '--backup-endpoint', mock.endpoint, '--backup-sse', 'AES256']
@@ -60,6 +62,25 @@ it('a destination that does not respond is reported, and the node still stops in
   await hasBase([node])
   mock.faults.shift = () => () => 'served'
   await node.http('PUT', '/v1/kv/a', '')
-  await stop(node)
-  expect(node.output).toContain('could not add its last writes to the backups: the destination did not respond')
+  expect(await node.stop('SIGTERM')).toBe(1)
+  expect(node.output).toContain('could not add its last writes to the backups: the destination did not store')
+})
+
+it('a store that cannot archive its last writes makes the stop of its machine fail', async () => {
+  const backups = temporaryDirectory()
+  cluster = await StoreCluster.start({ nodes: 1, flags: ['--backup-to', backups, '--backup-log-every', '1h'] })
+  const node = cluster.machine('n1')
+  await hasBase([node])
+  const ofMain = readdirSync(backups)
+  const orders = await cluster.createStore('orders', { on: ['n1'] })
+  await cluster.waitFor('orders', ({ backup }) => typeof backup?.baseAgeMs === 'number')
+  await cluster.put(orders, 'n1', 'a', '')
+  const directory = join(
+    backups,
+    readdirSync(backups).find((name) => !ofMain.includes(name)),
+  )
+  renameSync(directory, `${directory}.away`)
+  writeFileSync(directory, '')
+  expect(await node.stop('SIGTERM')).toBe(1)
+  expect(node.output).toContain('the node of the store orders exited with code 1')
 })
