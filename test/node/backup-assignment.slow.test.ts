@@ -86,7 +86,7 @@ it('the log keeps entries that are not backed up yet while this node has the ass
   const { entries, state } = await copy(archived)
   expect([entries[0].index, entries.at(-1).index]).toEqual([archived + 1, state.index])
 
-  vi.spyOn(node, 'readiness').mockReturnValue({ ok: false, checks: {} })
+  vi.spyOn(node, 'operability').mockReturnValue({ ok: false, checks: {} })
   expect(await cluster.settled(node.claimBackupAssignment())).toBe(false)
   await write()
   expect(await copy(archived)).toBe('compacted')

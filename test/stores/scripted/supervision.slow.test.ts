@@ -163,15 +163,16 @@ describe('a child', () => {
 })
 
 describe('a shutdown', () => {
-  test('signals each child once, and kills only one that hangs', async () => {
+  test('signals each child once, and kills and reports one that hangs', async () => {
     const machine = await new Machine().start(HOSTED, ownRow(2))
     machine.children[0].isSuspended = true
-    let isStopped = false
-    for (let time = 0; time < 2; time++) void machine.supervisor.stop().then(() => (isStopped = true))
+    let failure
+    for (let time = 0; time < 2; time++) machine.supervisor.stop().catch((error) => (failure = error.message))
     await machine.pass(6_000)
-    expect([isStopped, ...machine.children.map(({ signals }) => signals)]).toEqual([false, ['SIGTERM'], ['SIGTERM']])
+    expect([failure, ...machine.children.map(({ signals }) => signals)]).toEqual([undefined, ['SIGTERM'], ['SIGTERM']])
     await machine.pass(3_000)
-    expect([isStopped, ...machine.children.map(({ signals }) => signals.at(-1))]).toEqual([true, 'SIGKILL', 'SIGTERM'])
+    expect(machine.children.map(({ signals }) => signals.at(-1))).toEqual(['SIGKILL', 'SIGTERM'])
+    expect(failure).toBe('the node of the store s2 was terminated by SIGKILL as it stopped')
     expect(machine.warnings).toEqual([])
   })
 
