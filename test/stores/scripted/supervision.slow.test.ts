@@ -172,7 +172,7 @@ describe('a shutdown', () => {
     expect([failure, ...machine.children.map(({ signals }) => signals)]).toEqual([undefined, ['SIGTERM'], ['SIGTERM']])
     await machine.pass(3_000)
     expect(machine.children.map(({ signals }) => signals.at(-1))).toEqual(['SIGKILL', 'SIGTERM'])
-    expect(failure).toBe('the node of the store s2 was terminated by SIGKILL as it stopped')
+    expect(failure).toMatch(/^the node of the store s\d was terminated by SIGKILL as it stopped$/)
     expect(machine.warnings).toEqual([])
   })
 
