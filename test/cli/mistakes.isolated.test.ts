@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import pino from 'pino'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
 import { run } from './data-harness.ts'
@@ -23,16 +23,12 @@ const NODE = {
   'initial-cluster': 'n1=127.0.0.1:7701',
 }
 const configWith = (flags) => loadConfig({ flags: { ...NODE, ...flags }, env: {} })
+const start = (flags) => startNode(configWith(flags).config, pino({ level: 'silent' }))
 let node
 
 beforeAll(async () => {
   process.chdir(directory)
-  // An earlier release has taken this URL for a directory.
-  mkdirSync('nfs://backups', { recursive: true })
-  node = await startNode(
-    configWith({ 'backup-to': 'nfs://backups', 'found-empty': 'yes' }).config,
-    pino({ level: 'silent' }),
-  )
+  node = await start({})
   process.env.QUORATE_ENDPOINTS = `127.0.0.1:${node.httpAddress.port}`
   process.env.QUORATE_TIMEOUT = '30s'
 })
@@ -233,7 +229,13 @@ describe('backup', () => {
   })
 
   it('doctor names such a node', async () => {
-    expect((await quorate('doctor')).stdout).toContain('note: --backup-to has an unsupported URL scheme on n1')
+    // An earlier release has taken this URL for a directory.
+    mkdirSync('nfs://backups', { recursive: true })
+    const other = await start({ 'data-dir': 'other', 'backup-to': 'nfs://backups', 'found-empty': 'yes' })
+    // Node.js 20 cannot load the source of the backup's subprocess in this directory, so the final backup may fail.
+    onTestFinished(() => other.close().catch((error) => expect(error.name).toBe('ArchiveError')))
+    const { stdout } = await quorate(`doctor --endpoints 127.0.0.1:${other.httpAddress.port}`)
+    expect(stdout).toContain('note: --backup-to has an unsupported URL scheme on n1')
   })
 
   it('never overwrites its key, and takes no backup for a key', async () => {
