@@ -132,5 +132,6 @@ it('a hung backup drive blocks neither requests nor shutdown', async () => {
   await node.http('PUT', '/v1/kv/a', 'b')
   await until('the piece is late', async () => (await logAgeMs()) > 3_000)
   expect((await node.http('GET', '/v1/kv/a')).text).toBe('b')
-  expect(await node.stop('SIGTERM')).toBe(0)
+  expect(await node.stop('SIGTERM')).toBe(1)
+  expect(node.output).toContain('could not add its last writes to the backups')
 })

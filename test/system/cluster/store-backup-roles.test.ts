@@ -40,6 +40,7 @@ it('backs up with web identity, and restarts while STS is down', async () => {
   await cluster.ready('orders')
   await until('both stores wait for STS', () => sts.requests >= requestsBefore + 2)
   await cluster.put(orders, 'n1', 'key', 'value')
-  expect(await node.stop('SIGTERM')).toBe(0)
+  expect(await node.stop('SIGTERM')).toBe(1)
+  expect(node.output).toContain('could not add its last writes to the backups')
   expect(node.output).not.toContain(sts.token)
 })
