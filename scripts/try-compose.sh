@@ -192,7 +192,8 @@ echo "restoring the backup while another program has port 8000"
 node -e 'http.createServer((_, response) => response.end("other")).listen(8000, "127.0.0.1")' &
 within 30 curl -sf -o "$work/other" http://127.0.0.1:8000 || fail "the other program did not start"
 with_backup restore /main.backup --data-dir /data --name n1 --peer-advertise n1:7701 --dead n1,n2,n3
-quietly without_profile --env-file compose.no-8000.env up -d
+echo HOST_PORT_8000= >"$project/.env"
+quietly without_profile up -d
 for node in 1 2 3; do within 120 has_last_write $node || fail "n$node does not serve the restored data"; done
 within 120 vote 3 || fail "$(voters) nodes vote after the restore"
 

@@ -2,7 +2,7 @@
 # Tests the Helm chart and docs/kubernetes.yaml on the cluster of the current kubectl context, in three new namespaces
 # that are always deleted. Writers in one namespace run throughout, and every acknowledged write must exist at the end.
 #
-#   scripts/try-kubernetes.sh IMAGE IMAGE_OF_0.4.0
+#   scripts/try-kubernetes.sh IMAGE IMAGE_OF_0.13.0
 #
 # The cluster must be able to get both images, and needs a default storage class with 15 volumes of 10Gi.
 # Needs kubectl, openssl and Helm 3.17 or later. STORE_MB sets the size of the additional store.
@@ -192,10 +192,10 @@ END
 }
 
 start_old_release() {
-  step "applying the manifest of 0.4.0, and writing $store_mb MB to a store"
+  step "applying the manifest of 0.13.0, and writing $store_mb MB to a store"
   restrict baseline
   sed -e "s|image: .*|image: $old_image|" -e "s|peer-secret: .*|peer-secret: '$(openssl rand -hex 32)'|" \
-    scripts/release/try-kubernetes/kubernetes-0.4.0.yaml | k apply --filename -
+    scripts/release/try-kubernetes/kubernetes-0.13.0.yaml | k apply --filename -
   rolled_out quorate
   await "a store is created" quorate quorate-0 store create orders
   await "the store is healthy" store_healthy quorate-0
@@ -224,8 +224,8 @@ upgrade() {
   step "applying it with open access"
   apply_manifest "$image"
 
-  step "rolling back to 0.4.0 without Helm"
-  apply_manifest "$old_image" -e 's|path: /health.*|path: /readyz|'
+  step "rolling back to 0.13.0 without Helm"
+  apply_manifest "$old_image"
 
   step "handing the cluster over to Helm, with the new image"
   local before flags=(--take-ownership)
@@ -237,8 +237,8 @@ upgrade() {
   rolled_out quorate
   writes_continue
 
-  step "rolling back to 0.4.0 with Helm"
-  open_release upgrade --set-string "image.repository=${old_image%:*},image.tag=${old_image##*:},readinessPath=/readyz" ||
+  step "rolling back to 0.13.0 with Helm"
+  open_release upgrade --set-string "image.repository=${old_image%:*},image.tag=${old_image##*:}" ||
     fail "the rollback"
   rolled_out quorate
   writes_continue

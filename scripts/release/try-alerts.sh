@@ -125,9 +125,10 @@ serve small/n1 18730 $troubled "${options[@]}"; first=$pid
 serve n2 18740 $troubled "${options[@]}"; second=$pid
 dist=$work/wrong serve n3 18750 $troubled "${options[@]}"; third=$pid
 
-# Data from an older release whose backups never start, and a certificate that has expired.
+# Data whose bucket never responds, and a certificate that has expired.
 mkdir old && tar -xzf "$root/test/system/compatibility/0.1.0/one-killed.tgz" -C old
-serve old/n1 18760 n1=127.0.0.1:18761 --cluster-token released --history-age 8760h --log-segment-size 4MiB --backup-to "$work/missing"
+AWS_ACCESS_KEY_ID=trial AWS_SECRET_ACCESS_KEY=trial serve old/n1 18760 n1=127.0.0.1:18761 --cluster-token released \
+  --history-age 8760h --log-segment-size 4MiB --backup-to s3://missing --backup-endpoint http://127.0.0.1:18769
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout key.pem -out new.pem 2>/dev/null
 openssl x509 -in new.pem -signkey key.pem -days 0 -out cert.pem
 serve certificate 18770 certificate=127.0.0.1:18771 --tls-cert cert.pem --tls-key key.pem
@@ -202,5 +203,6 @@ sleep 75
 for job in full troubled; do
   has_result "ALERTS{alertname='QuorateWritesFail',alertstate='firing',job='$job'}" || fail "failing writes are hidden in the job $job"
 done
-diff <(raised) <(grep -o 'alert: .*' alerts.yaml | cut -d' ' -f2 | sort) || fail "not all alerts were raised (>)"
+# No cluster can stay below the newest version, so only alerts-test.yaml covers an unfinished upgrade.
+diff <(raised) <(grep -o 'alert: .*' alerts.yaml | cut -d' ' -f2 | grep -v QuorateUpgradeUnfinished | sort) || fail "not all alerts were raised (>)"
 say "each alert was raised by its cause"

@@ -33,10 +33,7 @@ export const HEARTBEAT_HEADER = 'Quorate-Heartbeat'
  */
 export const PARTIAL_PAGE_HEADER = 'Quorate-Partial-Page'
 
-/**
- * Raises the `limit` of a page, even beyond its maximum. It is a header, because older nodes ignore that and
- * return `limit` entries.
- */
+/** Raises the `limit` of a page, even beyond its maximum. */
 export const PAGE_LIMIT_HEADER = 'Quorate-Page-Limit'
 
 /**

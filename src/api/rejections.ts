@@ -77,11 +77,7 @@ export const REJECTIONS = {
   /** Returned for `onlyWaiting` when the token already holds the lock. */
   held: row(19, 'CONFLICT', 'The token already holds the lock, so it was not removed from the queue.'),
   /** `append` would exceed the maximum value size. */
-  'value-too-large': row(
-    20,
-    'VALUE_TOO_LARGE',
-    'The value would exceed the limit of 1.5 MiB (1 MiB until quorate upgrade finish has been run).',
-  ),
+  'value-too-large': row(20, 'VALUE_TOO_LARGE', 'The value would exceed the limit of 1.5 MiB.'),
   /** The operation requires a higher cluster version. */
   'upgrade-pending': row(
     21,

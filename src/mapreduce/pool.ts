@@ -111,7 +111,7 @@ export interface AssignmentRecord {
 
 export interface FailureRecord {
   readonly worker: string
-  /** Its host and process id. Workers before 0.11.0 omit it. */
+  /** Its host and process id. Records stored before release 0.11.0 lack it. */
   readonly workerName?: string
   readonly message: string
   readonly isFinal: boolean

@@ -11,10 +11,7 @@ export interface InputFile {
 /** The lines of a file that start in the byte range [from, to). */
 export type InputPiece = readonly [path: string, from: number, to: number]
 
-/**
- * The stored input of a map task. Input with an explicit encoding is stored as an object, so that workers of release
- * 0.2.0, which support only UTF-8, fail instead of misreading it.
- */
+/** The stored input of a map task. Input with an explicit encoding is stored as an object. */
 export type MapInput = readonly InputPiece[] | { readonly pieces: readonly InputPiece[]; readonly encoding: string }
 
 /**

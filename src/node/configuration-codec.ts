@@ -1,5 +1,5 @@
 // Encodes the cluster configuration for log entries, the stored state and snapshots. A configuration without
-// `membership` has the encoding that release 0.1.0 reads.
+// `membership` has the encoding of cluster version 1.
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { HEX_ID } from '../lib/identifiers.ts'
 import { latin1, listOf, struct, textMatching } from '../lib/encodings.ts'

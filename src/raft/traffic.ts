@@ -27,8 +27,7 @@ function holdElectionTimer(core: Core, role: FollowerRole, leaderId: NodeId): vo
   role.trafficTicks += core.electionTicks
   core.electionTicks = 0
   if (!core.isVoteDurable) return
-  // The leader needs a response for its quorum check. This one acknowledges nothing. A heartbeat response would make a
-  // leader of release 0.5.0 or earlier send its probe again.
+  // The leader needs a response for its quorum check. This one acknowledges nothing.
   core.out.send({
     type: 'append-entries-response',
     from: core.id,

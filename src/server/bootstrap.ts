@@ -248,7 +248,7 @@ class ClusterSearch {
       clusterId: response.clusterId,
       members,
       isRejoining: whenLost === 'rejoin',
-      lostClusters: response.lostClusters ?? [],
+      lostClusters: response.lostClusters,
     }
   }
 }

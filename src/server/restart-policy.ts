@@ -2,7 +2,6 @@
 import { FATAL_CODES, type FatalCode } from '../node/errors.ts'
 import type { NodeConfig } from './config/index.ts'
 
-/** Failures that already existed in release 0.1.0 are not listed, so that they keep exit code 1. */
 const PERMANENT_FAILURES: ReadonlySet<FatalCode | undefined> = new Set<FatalCode>([
   'REMOVED',
   'LOST_DATA',

@@ -25,9 +25,9 @@ export interface DirectoryIdentity {
   readonly joined?: { readonly isRejoining: boolean }
   /** When this node learned of its removal from the cluster, as Unix time in milliseconds. */
   readonly removedAtMs?: number
-  /** Set if the node must not run again because its cluster was declared lost. Release 0.2.0 ignores this field. */
+  /** Set if the node must not run again because its cluster was declared lost. */
   readonly removedBecause?: string
-  /** The lost clusters that this cluster replaces, oldest first. Release 0.2.0 preserves but ignores this field. */
+  /** The lost clusters that this cluster replaces, oldest first. */
   readonly lostClusters?: readonly LostCluster[]
 }
 

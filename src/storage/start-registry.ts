@@ -1,6 +1,5 @@
 // The `starts` file stores the latest start number of this node and of each peer. A node that starts from an older copy
-// of its directory reuses a number that its peers have already seen, and they reject it. Release 0.1.0 ignores the
-// file.
+// of its directory reuses a number that its peers have already seen, and they reject it.
 import type { ProcessStart, StartRegistry } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'

@@ -87,7 +87,6 @@ export async function registerRestore(
     return rows
   })
   if (rejection === undefined) return
-  // Release 0.4.0 ignores the rejection, but does not register a restore without data.
   const path = await files.setAside(dataDir, id)
   await files.markRestored(dataDir, { ...restored, rejection })
   if (path !== undefined) logger.info({ store: name }, `moved the data of a rejected restore of ${name} to ${path}`)

@@ -3,7 +3,6 @@ import { build } from 'esbuild'
 import { expect, test } from 'vitest'
 import { fieldComments } from '../../scripts/build/field-comments.mjs'
 import {
-  addedLater,
   count,
   extensible,
   flag,
@@ -23,11 +22,11 @@ const shape = object({
   leader: orNull(object({ name: text })),
   items: list(object({ size: count })),
   note: optional(text),
-  more: addedLater(flag),
+  more: optional(flag),
 })
 const valid = { kind: 'a', health: 'good', leader: { name: 'n1' }, items: [{ size: 0 }], note: '', more: false }
 
-test('parses the document of an older release', () => {
+test('parses a document without its optional and null fields', () => {
   const old = { kind: 'b', health: 'good', items: [] }
   expect(parseShape(shape, old)).toStrictEqual({ ...old, leader: null })
 })

@@ -48,7 +48,7 @@ it.each([
 })
 
 it('a node counts and names the accounts whose tokens expire', async () => {
-  const cluster = await MemoryCluster.started(1, { isNew: true })
+  const cluster = await MemoryCluster.started(1)
   onTestFinished(() => cluster.close())
   const accounts = ['admin', 'shop'].map((name) => ({ kind: 'account', name, account: { roles: ['admin'] } }))
   const expiring = tokenFor('shop')

@@ -12,21 +12,9 @@ import {
   type GetResult,
   type Moment,
   type PutResult,
-  type Registration,
   type StandardSchema,
   type TxnStep,
 } from '../../src/client/index.ts'
-
-const register = (client: Client) => client.keepRegistered('key', 'value')
-
-test('a registration has update, which its test doubles may omit', () => {
-  expectTypeOf<ReturnType<typeof register>['update']>().returns.toEqualTypeOf<Promise<void>>()
-  const plain = { ready: Promise.resolve(), isRegistered: true, close: async () => {} }
-  const double: Registration = { ...plain, [Symbol.asyncDispose]: plain.close }
-  const client: Pick<Client, 'keepRegistered'> = { keepRegistered: (key) => ({ ...double, isRegistered: key !== '' }) }
-  expectTypeOf(client).toHaveProperty('keepRegistered')
-  expectTypeOf<Registration>().toExtend<ReturnType<Client['keepRegistered']>>()
-})
 
 test('calls have the expected result types', () => {
   expectTypeOf<Client['get']>().returns.resolves.toEqualTypeOf<GetResult | undefined>()

@@ -1,7 +1,7 @@
 // Compares the auth table with a model, under random commands, reloads and times around the expiry of tokens.
 import { isDeepStrictEqual } from 'node:util'
 import { expect, test } from 'vitest'
-import { PERMISSION_RULES_VERSION } from '../../src/api/cluster-version.ts'
+import { SINCE } from '../../src/api/replay-rules.ts'
 import { AUTH_MODES } from '../../src/api/json/accounts.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { AuthTable } from '../../src/kv/tables/auth-table.ts'
@@ -56,7 +56,7 @@ function applyToModel(before, { isFirst, changes }, { index, clusterTimeMs, clus
   }
   for (const [id, token] of Object.entries(state.token))
     if (endOf(token) <= clusterTimeMs || !(token.account in state.account)) delete state.token[id]
-  const staysPermanent = clusterVersion >= PERMISSION_RULES_VERSION && adminUntil(before) === Infinity
+  const staysPermanent = clusterVersion >= SINCE.permanentAdministrator && adminUntil(before) === Infinity
   return state.mode === 'off' || adminUntil(state) >= (staysPermanent ? Infinity : 0) ? state : 'last-admin'
 }
 
@@ -117,7 +117,7 @@ function compare(table, state, where) {
   if (!isDeepStrictEqual(actual, expected)) expect(actual, where).toStrictEqual(expected)
 }
 
-test.each([-1, 0, 1].map((offset) => PERMISSION_RULES_VERSION + offset))(
+test.each([-1, 0, 1].map((offset) => SINCE.permanentAdministrator + offset))(
   'the table and its rows match the model at cluster version %i',
   (clusterVersion) => {
     const results = new Set()

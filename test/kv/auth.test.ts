@@ -1,7 +1,8 @@
 // Accounts, roles, tokens and lease ownership in the state machine.
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { AuthChange, Role } from '../../src/api/auth.ts'
-import { CLUSTER_VERSION_MAX, PERMISSION_RULES_VERSION } from '../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
+import { SINCE } from '../../src/api/replay-rules.ts'
 import type { Command } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
 import { put, Replica } from './replica.ts'
@@ -113,7 +114,7 @@ describe('removing a lease with keys', () => {
 describe('before the upgrade is finished', () => {
   test('the rules of the previous release apply', () => {
     replica = new Replica()
-    replica.do({ op: 'raise-version', version: PERMISSION_RULES_VERSION - 1 })
+    replica.do({ op: 'raise-version', version: SINCE.leaseKeyPermissions - 1 })
     begin(token('admin', 'b', 1_000), enforce)
     expect(change(noToken('a'))).toMatchObject({ kind: 'auth-changed' })
     as('shop', { op: 'lease-grant', lease: LEASE, ttlMs: 9_000 })

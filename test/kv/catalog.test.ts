@@ -1,13 +1,13 @@
 // The catalog of stores in the state machine.
 import { expect, test } from 'vitest'
-import { STORES_VERSION } from '../../src/api/cluster-version.ts'
+import { SINCE } from '../../src/api/replay-rules.ts'
 import { decodeCatalog, EMPTY_CATALOG, encodeCatalog } from '../../src/api/stores.ts'
 import { withRows } from '../../src/server/catalog/catalog-changes.ts'
 import { storeRow } from '../stores/rows.ts'
 import { tokenFor } from '../support/tokens.ts'
 import { Replica } from './replica.ts'
 
-function open(version = STORES_VERSION) {
+function open(version = SINCE.stores) {
   const replica = new Replica()
   replica.do({ op: 'raise-version', version })
   const as = (command) => {
@@ -26,7 +26,7 @@ function open(version = STORES_VERSION) {
 }
 
 test('the catalog needs cluster version 6', () => {
-  expect(open(STORES_VERSION - 1).put(storeRow(1))).toBe('upgrade-pending')
+  expect(open(SINCE.stores - 1).put(storeRow(1))).toBe('upgrade-pending')
 })
 
 test('of two changes to the same version, only the first applies', () => {

@@ -1,6 +1,7 @@
 // What apply does exactly at its limits. Large limits are lowered, so that every value around them can be tried.
 import { afterEach, expect, test, vi } from 'vitest'
-import { CLUSTER_VERSION_MAX, LIMITS_VERSION } from '../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
+import { SINCE } from '../../src/api/replay-rules.ts'
 import { encodeResult } from '../../src/api/codec/result-codec.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { DeletionIndex } from '../../src/kv/history/deletion-index.ts'
@@ -62,7 +63,7 @@ test.each([
 })
 
 test.each([-1, 0, 1])('a full store extends a TTL from the version with reserves on: %i', (offset) => {
-  const replica = started(LIMITS_VERSION + offset)
+  const replica = started(SINCE.leaseReserves + offset)
   replica.do(put('a', '', { ttlMs: 1_000 }))
   lower('leasesMax', 1)
   const results = ['a', 'b'].map((key) => replica.do(put(key, '', { ttlMs: 2_000 })))

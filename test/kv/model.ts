@@ -4,7 +4,7 @@
 import type { Command, LockKind, DedupId, PutCommand, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../src/api/command-results.ts'
 import type { RejectionReason } from '../../src/api/rejections.ts'
-import { ELECTION_FENCE_VERSION, HISTORY_VERSION } from '../../src/api/cluster-version.ts'
+import { SINCE } from '../../src/api/replay-rules.ts'
 import { encodeResult } from '../../src/api/codec/result-codec.ts'
 import { unreachable } from '../../src/lib/assert.ts'
 import { findIn, getIn, keysIn } from './model-reads.ts'
@@ -125,7 +125,7 @@ export class Model {
     if (this.state.version < versionOf(command)) throw new Rejection('upgrade-pending')
     if ('fence' in command && command.fence !== undefined) {
       const { lock, token } = command.fence
-      const kinds: LockKind[] = this.state.version >= ELECTION_FENCE_VERSION ? ['lock', 'election'] : ['lock']
+      const kinds: LockKind[] = this.state.version >= SINCE.electionFences ? ['lock', 'election'] : ['lock']
       if (kinds.every((kind) => this.#queue(kind, lock)[0]?.token !== token)) throw new Rejection('fenced')
     }
     switch (command.op) {
@@ -290,7 +290,7 @@ export class Model {
     }
     this.state.live = live
     this.#retained[revision] = live
-    const endedLease = this.state.version >= HISTORY_VERSION ? ended : ''
+    const endedLease = this.state.version >= SINCE.history ? ended : ''
     this.state.changes = [...this.state.changes, { key, revision, sub, entry: live.get(key), ended: endedLease }]
     const { lease } = current ?? { lease: '' }
     const isLeft = lease !== '' && [...live.values()].every((entry) => entry.lease !== lease)

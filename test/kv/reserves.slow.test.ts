@@ -1,6 +1,6 @@
 // From cluster version 6, locks and elections keep working when other traffic has exhausted a shared limit.
 import { describe, expect, test } from 'vitest'
-import { LIMITS_VERSION } from '../../src/api/cluster-version.ts'
+import { SINCE } from '../../src/api/replay-rules.ts'
 import type { Command, LockCommand, LockKind } from '../../src/api/commands.ts'
 import { LeaseQuota } from '../../src/kv/tables/lease-quota.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
@@ -22,7 +22,7 @@ const byKey = (key: string) => ({ dedup: { kind: 'key', key, fingerprint: id(1) 
 describe('reserves', () => {
   test('keys with a TTL leave room for locks, elections and granted leases, up to their reserves', () => {
     const replica = new Replica()
-    replica.do(raise(LIMITS_VERSION - 1))
+    replica.do(raise(SINCE.leaseReserves - 1))
     replica.entry(many(KV_LIMITS.leasesMax, (at) => put(`rate/${at}`, '', { ttlMs: 50 })))
     const commands = [
       lock('lock', 1),
@@ -33,7 +33,7 @@ describe('reserves', () => {
       put('rate/new', '', { ttlMs: 60 }),
     ]
     expect(outcomes(replica, commands)).toEqual(commands.map(() => 'too-many-leases'))
-    replica.do(raise(LIMITS_VERSION))
+    replica.do(raise(SINCE.leaseReserves))
     expect(outcomes(replica, commands)).toEqual(['lock', 'lock', 'lease', 'lease', 'put', 'too-many-leases'])
 
     replica.entry(many(KV_LIMITS.reservedLeases - 1, (at) => lock('lock', 10 + at, `l${at}`)))
@@ -52,7 +52,7 @@ describe('reserves', () => {
 
   test('idempotency keys leave room for locks and fenced writes', () => {
     const replica = new Replica()
-    replica.do(raise(LIMITS_VERSION - 1))
+    replica.do(raise(SINCE.leaseReserves - 1))
     replica.entry(many(KV_LIMITS.idempotencyKeysMax, (at) => deletion('k', byKey(`u${at}`))))
     const commands = [
       { ...lock('lock', 1), ...byKey('a') },
@@ -60,7 +60,7 @@ describe('reserves', () => {
       put('k', '', byKey('c')),
     ]
     expect(outcomes(replica, commands)).toEqual(commands.map(() => 'too-many-idempotency-keys'))
-    replica.do(raise(LIMITS_VERSION))
+    replica.do(raise(SINCE.leaseReserves))
     expect(outcomes(replica, commands)).toEqual(['lock', 'put', 'too-many-idempotency-keys'])
   })
 
@@ -70,12 +70,12 @@ describe('reserves', () => {
   ])('the %s of attached keys leaves room for the keys of short leases', (_what, key, count, admitsFirst) => {
     const quota = new LeaseQuota()
     for (let at = 0; at < count; at++) quota.countKey('long', key, 1)
-    expect(quota.admitsKey('long', false, LIMITS_VERSION)).toBe(false)
-    expect(quota.admitsKey('long', true, LIMITS_VERSION)).toBe(admitsFirst)
-    expect(quota.admitsKey('short', false, LIMITS_VERSION)).toBe(true)
-    expect(quota.admitsKey('short', true, LIMITS_VERSION - 1)).toBe(!admitsFirst)
+    expect(quota.admitsKey('long', false, SINCE.leaseReserves)).toBe(false)
+    expect(quota.admitsKey('long', true, SINCE.leaseReserves)).toBe(admitsFirst)
+    expect(quota.admitsKey('short', false, SINCE.leaseReserves)).toBe(true)
+    expect(quota.admitsKey('short', true, SINCE.leaseReserves - 1)).toBe(!admitsFirst)
     quota.countKey('long', key, -1)
-    expect(quota.admitsKey('long', false, LIMITS_VERSION)).toBe(true)
+    expect(quota.admitsKey('long', false, SINCE.leaseReserves)).toBe(true)
   })
 })
 

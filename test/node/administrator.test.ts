@@ -33,7 +33,7 @@ const enforce = { op: 'auth', isFirst: false, changes: [{ kind: 'mode', mode: 'e
 
 describe('the token in --admin-token-file', () => {
   it('is required from the very first request to a new store', async () => {
-    const cluster = new MemoryCluster(1, { isNew: true, adminTokenHash: HASH })
+    const cluster = new MemoryCluster(1, { adminTokenHash: HASH })
     await cluster.start('n1')
     await cluster.until(() => cluster.leader !== undefined)
     const outcomes = new Set()
@@ -56,7 +56,6 @@ describe('the token in --admin-token-file', () => {
 
 it('the first token of an additional store has its origin and creation time', async () => {
   const cluster = await MemoryCluster.started(1, {
-    isNew: true,
     adminTokenHash: HASH,
     settingsOf: () => ({ store: 'orders' }),
   })
@@ -70,7 +69,7 @@ describe('a store that is already in use when the file is configured', () => {
   it('enforces accounts, and reports a later token that has no effect', async () => {
     const warnings = []
     const logger = { debug: nothing, info: nothing, warn: (_, text) => warnings.push(text), error: nothing }
-    const cluster = await MemoryCluster.started(1, { isNew: true, logger })
+    const cluster = await MemoryCluster.started(1, { logger })
     const lock = { op: 'lock', kind: 'lock', name: 'l', ttlMs: 1_000, waitMs: 0, owner: '', value: Buffer.alloc(0) }
     expect(await ask(cluster, undefined, { ...lock, lease: LEASE })).toBe('lock')
     await cluster.advance(3_000)
@@ -90,7 +89,7 @@ describe('a store that is already in use when the file is configured', () => {
   })
 
   it('enforces accounts even if only a follower has the file', async () => {
-    const cluster = await MemoryCluster.started(3, { isNew: true })
+    const cluster = await MemoryCluster.started(3)
     const { leader } = cluster
     const { name } = cluster.members.find((member) => member.name !== leader)
     await cluster.stop(name)

@@ -160,6 +160,8 @@ describe('a lock on a cluster', () => {
     await cluster.until(() => ownersOf(two).length === 2)
     await cluster.stop(two)
     expect(heard.answer).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'not-applied' })
+    // The other follower learns of the commit with the next heartbeat, long before the waiter's lease would expire.
+    await cluster.until(() => ownersOf(one).length === 1, 200)
     expect(ownersOf(one)).toEqual(['a'])
   })
 

@@ -12,7 +12,7 @@ let node: string
 afterEach(() => cluster.close())
 
 async function start(role = 'leader') {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   node = role === 'leader' ? cluster.leader : cluster.followers[0]
   await cluster.mustPut(node, 'k', '0')
 }

@@ -62,7 +62,7 @@ it('a partitioned leader is replaced after the election timeout', async () => {
 
 it('writes through followers survive a leader crash: each is applied once, and none has an unknown outcome', async () => {
   for (const seed of [1, 2, 3, 4, 5]) {
-    cluster = await MemoryCluster.started(3, { seed, isNew: true })
+    cluster = await MemoryCluster.started(3, { seed })
     const [follower] = cluster.followers
     await cluster.mustPut(follower!, 'k', 'v')
     const before = cluster.node(follower!).nodeInfo().revision

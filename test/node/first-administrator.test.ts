@@ -1,24 +1,12 @@
 // For every state of a store: whether it waits for its first administrator, and in which mode that is created.
 import { expect, it, vi } from 'vitest'
-import { SECURITY_VERSION } from '../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MIN } from '../../src/api/cluster-version.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { FirstAdministrator } from '../../src/node/auth/administrator.ts'
 
 const HASH = 'a'.repeat(64)
-const VERSIONS = [SECURITY_VERSION - 1, SECURITY_VERSION, SECURITY_VERSION + 1]
-const UPGRADES = [
-  undefined,
-  ...['auto', 'manual'].flatMap((mode) => [undefined, ...VERSIONS].map((foundedVersion) => ({ mode, foundedVersion }))),
-]
 
-function prepare({
-  mode = 'enforce',
-  hash = HASH,
-  accounts = [],
-  stores = [],
-  clusterVersion = SECURITY_VERSION,
-  upgrade,
-}) {
+function prepare({ mode = 'enforce', hash = HASH, accounts = [], stores = [], clusterVersion = CLUSTER_VERSION_MIN }) {
   const store = {
     auth: { mode, accounts: new Set(accounts), tokens: new Map([['id', { hash }]]) },
     coordination: { catalog: { stores } },
@@ -27,21 +15,17 @@ function prepare({
   const submitted = []
   const submit = ({ changes, isFirst }, _, done) => submitted.push({ mode: changes.at(-1).mode, isFirst, done })
   const logger = { debug() {}, warn: vi.fn(), error: vi.fn() }
-  return { first: new FirstAdministrator(HASH, { upgrade }, { logger }, store, { submit }), submitted, logger }
+  return { first: new FirstAdministrator(HASH, {}, { logger }, store, { submit }), submitted, logger }
 }
 
-it.each(VERSIONS)('at version %i, a store that will get its account is closed to everyone', (clusterVersion) => {
-  for (const accounts of [[], ['admin']])
-    for (const upgrade of UPGRADES) {
-      const { first, submitted } = prepare({ accounts, clusterVersion, upgrade })
-      first.check(true)
-      const canHaveAccounts = clusterVersion >= SECURITY_VERSION
-      const getsAccounts = canHaveAccounts || upgrade?.mode === 'auto' || upgrade?.foundedVersion >= SECURITY_VERSION
-      expect([first.isAwaited, submitted], JSON.stringify({ accounts, upgrade })).toMatchObject([
-        accounts.length === 0 && getsAccounts,
-        canHaveAccounts && accounts.length === 0 ? [{ mode: 'enforce', isFirst: true }] : [],
-      ])
-    }
+it.each([
+  [CLUSTER_VERSION_MIN - 1, [], true, []],
+  [CLUSTER_VERSION_MIN, [], true, [{ mode: 'enforce', isFirst: true }]],
+  [CLUSTER_VERSION_MIN, ['admin'], false, []],
+])('at version %i with the accounts %j, being closed is %s', (clusterVersion, accounts, isAwaited, expected) => {
+  const { first, submitted } = prepare({ accounts, clusterVersion })
+  first.check(true)
+  expect([first.isAwaited, submitted]).toMatchObject([isAwaited, expected])
 })
 
 it('names the open stores instead of enforcing accounts, but not those that were dropped', async () => {

@@ -13,8 +13,8 @@ beforeEach(async () => {
 })
 afterEach(() => cluster.close())
 
-const refusalBy = async (name, timeoutMs) => {
-  const order = cluster.node(name).changeMembers(REMOVAL, timeoutMs)
+const refusalBy = async (name, timeoutMs, request = REMOVAL) => {
+  const order = cluster.node(name).changeMembers(request, timeoutMs)
   return cluster.settled(
     order.then(
       () => undefined,
@@ -25,7 +25,10 @@ const refusalBy = async (name, timeoutMs) => {
 
 it('a rejection by the leader is returned unchanged', async () => {
   const follower = cluster.members.find(({ name }) => name !== cluster.leader).name
-  expect(await refusalBy(follower, 5_000)).toMatchObject({ code: 'UPGRADE_PENDING', outcome: 'not-applied' })
+  expect(await refusalBy(follower, 5_000, { action: 'promote', names: ['n9'] })).toMatchObject({
+    code: 'MEMBER_NOT_FOUND',
+    outcome: 'not-applied',
+  })
 })
 
 it('the outcome is unknown if the leader does not respond', async () => {
@@ -38,7 +41,7 @@ it('the outcome is unknown if the leader does not respond', async () => {
 
 it('a node that forwards its own removal keeps running until the request has a result', async () => {
   await cluster.close()
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   await cluster.advance(1_000)
   const follower = cluster.members.find(({ name }) => name !== cluster.leader).name
   const { leader } = cluster

@@ -239,7 +239,7 @@ function hideProgress(name) {
 
 describe('leadership', () => {
   it.each(['state', 'apply'])('moves once if only the leader hangs (%s), and leases expire again', async (fault) => {
-    const { leader, follower } = await start(3, { isNew: true })
+    const { leader, follower } = await start(3)
     const term = termOf(leader)
     const lease = '00000000000000a1'
     await cluster.must(follower, { op: 'lease-grant', lease, ttlMs: 3_000 })
@@ -333,7 +333,7 @@ it('a node that has stopped after a failure is not ready', async () => {
 })
 
 it('a write that waits for earlier ones on a node that is behind does not fail with NO_LEADER', async () => {
-  const { leader, follower, other } = await start(3, { isNew: true })
+  const { leader, follower, other } = await start(3)
   const end = FAULTS.apply(follower)
   cluster.put(follower, 'k', 'second')
   await cluster.advance(100)
@@ -397,7 +397,7 @@ it('the log names a hung disk once while the sync is pending, and reports its re
 
 it.each(seedsOr(5))('after random faults, every ready node serves, and all recover (SEED=%i)', async (seed) => {
   const prng = new Prng(`health ${seed}`)
-  await start(3, { seed, isNew: true })
+  await start(3, { seed })
   const kinds = Object.keys(FAULTS)
   const ends = names().flatMap((name) => (prng.chance(1, 2) ? [FAULTS[prng.pick(kinds)](name)] : []))
   for (let at = 0; at < 3 * STALL_MS; at += 1_000) {

@@ -55,7 +55,6 @@ describe('the history limits', () => {
 
   it('by age hold on a node that restarts more often than the age limit', async () => {
     const cluster = await MemoryCluster.started(1, {
-      isNew: true,
       historyRetention: { ageMs: 60_000, revisions: NEVER, bytes: NEVER },
     })
     for (let run = 0; run < 10; run++) {

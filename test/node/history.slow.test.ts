@@ -45,7 +45,7 @@ const pagesOf = async (store, request) => {
 
 describe('the history', () => {
   it('reports the same time, client and note for each change on all nodes', async () => {
-    const cluster = await MemoryCluster.started(3, { isNew: true })
+    const cluster = await MemoryCluster.started(3)
     await cluster.must('n1', put('config/color', 'red', { client: 'ada@laptop', note: '' }))
     await cluster.advance(60_000)
     await cluster.must('n2', put('config/color', 'blue', { client: 'ben', note: 'ticket 4711' }))
@@ -71,7 +71,7 @@ describe('the history', () => {
   })
 
   it('is paginated, and finds the revision for a time', async () => {
-    const cluster = await MemoryCluster.started(1, { isNew: true })
+    const cluster = await MemoryCluster.started(1)
     const written = []
     for (let nth = 0; nth < 30; nth++) {
       const { revision } = await cluster.mustPut('n1', `k${nth % 3}`, String(nth))
@@ -104,7 +104,7 @@ describe('the history', () => {
   })
 
   it('has increasing times despite clock skew, and recovers from a wrong clock', async () => {
-    const cluster = new MemoryCluster(3, { isNew: true })
+    const cluster = new MemoryCluster(3)
     cluster.disk('n1').wallAheadMs = 3_000
     cluster.disk('n3').wallAheadMs = -4_000
     for (const { name } of cluster.members) await cluster.start(name)
@@ -134,21 +134,8 @@ describe('the history', () => {
     await cluster.close()
   })
 
-  it('has no times before the upgrade is finished, rejects notes, and accepts client names', async () => {
-    const cluster = await MemoryCluster.started(3)
-    const remark = { client: 'ada', note: '' }
-    await cluster.must(cluster.leader, put('k', 'v', remark))
-    await expect(cluster.must(cluster.leader, put('k', 'v', { client: '', note: 'why' }))).rejects.toMatchObject({
-      code: 'UPGRADE_PENDING',
-    })
-    const { changes } = await ask(cluster, 'n1', 'history', ALL)
-    expect(changes).toMatchObject([{ key: 'k', origin: undefined }])
-    await expect(ask(cluster, 'n1', 'revisionAt', WALL_MS)).rejects.toMatchObject({ code: 'UPGRADE_PENDING' })
-    await cluster.close()
-  })
-
   it('does not ask for an upgrade if the history is merely empty', async () => {
-    const cluster = await MemoryCluster.started(1, { isNew: true })
+    const cluster = await MemoryCluster.started(1)
     await cluster.advance(2_000)
     expect(await ask(cluster, 'n1', 'revisionAt', WALL_MS - 1)).toMatchObject({ revision: 1 })
     const { revision } = await cluster.must('n1', put('k', 'v'))

@@ -9,7 +9,7 @@ let writes
 afterEach(() => cluster.close())
 
 async function start(options = {}) {
-  cluster = await MemoryCluster.started(3, { isNew: true, ...options })
+  cluster = await MemoryCluster.started(3, options)
   await cluster.mustPut(cluster.leader, 'k', 'first')
   await cluster.advance(1_000)
   writes = []

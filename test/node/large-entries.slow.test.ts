@@ -15,7 +15,7 @@ const open = (nth) => ({ op: 'session-open', session: nth.toString(16).padStart(
 const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
 
 it('a watch receives the values that its entry could not hold', async () => {
-  const cluster = await MemoryCluster.started(1, { isNew: true })
+  const cluster = await MemoryCluster.started(1)
   await cluster.mustPut('n1', 'large', Buffer.alloc(1_500_000))
   const reader = cluster.watch('n1', { range: rangeOfKey('small') })
   await cluster.advance(200)
@@ -33,7 +33,7 @@ it('a watch receives the values that its entry could not hold', async () => {
 })
 
 it('a large revision is delivered in parts, whole, or not at all, as the watch and the memory allow', async () => {
-  const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ responseBytesMax: 5e6 }) })
+  const cluster = await MemoryCluster.started(1, { settingsOf: () => ({ responseBytesMax: 5e6 }) })
   const keys = Array.from({ length: 2_200 }, (_, nth) => nameOf(nth))
   for (let at = 0; at < keys.length; at += 100)
     await cluster.must('n1', txn(keys.slice(at, at + 100).map((key) => put(key, ''))))
@@ -58,7 +58,7 @@ it('a large revision is delivered in parts, whole, or not at all, as the watch a
 })
 
 it('a transaction takes effect although its node cannot hold the result', async () => {
-  const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ responseBytesMax: 2 }) })
+  const cluster = await MemoryCluster.started(1, { settingsOf: () => ({ responseBytesMax: 2 }) })
   const get = { op: 'get', range: rangeOfPrefix('k'), limit: 1, reverse: false, keysOnly: false, countOnly: false }
   const outcome = await cluster.answer(cluster.write('n1', txn([put('key', 'value'), get, get])))
   expect(outcome).toMatchObject({ code: 'RANGE_TOO_LARGE', outcome: 'unknown' })
@@ -69,7 +69,7 @@ it('a transaction takes effect although its node cannot hold the result', async 
 it('a leader that is short of memory rejects only the writes that store a long key', async () => {
   let short
   const settingsOf = (name) => ({ tableMemoryBytes: () => 1e9, isMemoryShort: () => name === short })
-  const cluster = await MemoryCluster.started(3, { isNew: true, settingsOf })
+  const cluster = await MemoryCluster.started(3, { settingsOf })
   const [follower] = cluster.followers
   const long = 'k'.repeat(513)
   const retried = put(long, '', { dedup: { kind: 'key', key: 'k', fingerprint: '0'.repeat(16) } })
@@ -93,7 +93,7 @@ it('a revise counts as an append if it rewrites the stored value', () => {
 })
 
 it('a node rejects new leases when its tables are full, and still accepts other writes', async () => {
-  const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ tableMemoryBytes: () => 1 }) })
+  const cluster = await MemoryCluster.started(1, { settingsOf: () => ({ tableMemoryBytes: () => 1 }) })
   await cluster.must('n1', put('first', '', { ttlMs: 60_000 }))
   const outcome = await cluster.answer(cluster.write('n1', put('second', '', { ttlMs: 60_000 })))
   expect(outcome).toMatchObject({ code: 'OVERLOADED', outcome: 'not-applied' })
@@ -104,7 +104,7 @@ it('a node rejects new leases when its tables are full, and still accepts other 
 it('a leader with full tables rejects only the forwarded writes that would enlarge them', async () => {
   const small = new Map()
   const settingsOf = (name) => (small.size === 0 || small.get(name) ? { tableMemoryBytes: () => 1 } : {})
-  const cluster = await MemoryCluster.started(3, { isNew: true, settingsOf })
+  const cluster = await MemoryCluster.started(3, { settingsOf })
   const [follower] = cluster.followers
   small.set(follower, false)
   await cluster.stop(follower)
@@ -124,7 +124,7 @@ it('a leader with full tables rejects only the forwarded writes that would enlar
 it('a forwarded write is not overtaken when the leader rejects its group', async () => {
   let follower
   const settingsOf = (name) => (name === follower ? {} : { tableMemoryBytes: () => 1 })
-  const cluster = await MemoryCluster.started(3, { isNew: true, settingsOf })
+  const cluster = await MemoryCluster.started(3, { settingsOf })
   follower = cluster.followers[0]
   await cluster.stop(follower)
   await cluster.start(follower)
@@ -139,7 +139,7 @@ it('a forwarded write is not overtaken when the leader rejects its group', async
 })
 
 it('a node without memory for more sessions responds as if their table were full', async () => {
-  const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ tableMemoryBytes: () => 1 }) })
+  const cluster = await MemoryCluster.started(1, { settingsOf: () => ({ tableMemoryBytes: () => 1 }) })
   const opened = Array.from({ length: KV_LIMITS.sessionsMax }, (_, nth) => cluster.write('n1', open(nth + 1)))
   expect(await cluster.answer(opened.at(-1))).toMatchObject({ kind: 'session' })
   expect(await cluster.must('n1', open(0))).toMatchObject({ kind: 'refused', reason: 'too-many-sessions' })

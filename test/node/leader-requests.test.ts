@@ -22,11 +22,10 @@ it('a membership request has an unknown outcome if the leader, or the next leade
   await expect(asking.changeMembers(order, 200)).rejects.toMatchObject({ outcome: 'unknown' })
 })
 
-it('a former leader redirects its own removal, but relays it for a node of an earlier release', async () => {
+it('a former leader redirects its own removal', async () => {
   const former = follower(async () => ({ ok: { voters: 2 } }), 'n1')
   const request = { order: { ...order, action: 'remove' }, timeoutMs: 200 }
   expect(await former.handle({}, 'members', { ...request, followsRedirect: true })).toEqual({
     ok: { successor: 'leader' },
   })
-  expect(await former.handle({}, 'members', request)).toEqual({ ok: { voters: 2 } })
 })

@@ -10,7 +10,7 @@ const TICKS = Array.from({ length: ELECTION_TIMEOUT_MS / TICK_MS }, (_, at) => a
 let cluster: MemoryCluster
 
 beforeEach(async () => {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   await cluster.advance(2 * ELECTION_TIMEOUT_MS)
 })
 afterEach(() => cluster.close())

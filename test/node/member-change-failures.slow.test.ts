@@ -15,7 +15,7 @@ beforeEach(async () => {
   lines = []
   const note = (_fields: object, message: string) => void lines.push(message)
   const logger = { debug() {}, info: note, warn: note, error: note }
-  cluster = await MemoryCluster.started(3, { isNew: true, logger })
+  cluster = await MemoryCluster.started(3, { logger })
   await cluster.advance(1_000)
   leader = cluster.leader!
   ;[failing, other] = cluster.followers
@@ -165,7 +165,7 @@ it('no change is made while round trips exceed the election timeout, and the err
 
 it('a learner whose promotion was overwritten leads briefly if no voter can win, and no write is lost', async () => {
   await cluster.close()
-  cluster = await MemoryCluster.started(4, { isNew: true })
+  cluster = await MemoryCluster.started(4)
   leader = cluster.leader!
   const [learner] = cluster.followers
   await order({ action: 'demote', names: [learner] })

@@ -22,7 +22,7 @@ const kinds = async () => {
 }
 
 it('a member that was marked for replacement and came back is not replaced after a later restart', async () => {
-  cluster = await MemoryCluster.started(4, { isNew: true })
+  cluster = await MemoryCluster.started(4)
   const leader = cluster.leader!
   const [kept, lost, standby] = cluster.followers
   expect(await order(leader, { action: 'demote', names: [standby] })).toMatchObject({ voters: 3 })
@@ -48,7 +48,7 @@ it('a member that was marked for replacement and came back is not replaced after
 })
 
 it('a request times out on schedule while the disks of the other members hang', async () => {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   await cluster.advance(1_000)
   const leader = cluster.leader!
   const [first, second] = cluster.followers

@@ -38,7 +38,7 @@ async function changeUnseen(...changes) {
 }
 
 beforeEach(async () => {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   leader = cluster.leader
   follower = cluster.followers[0]
   const accounts = ['admin', 'shop'].flatMap((name) => [

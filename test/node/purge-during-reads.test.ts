@@ -13,7 +13,7 @@ const HISTORY = { since: 0, limit: 100, wantsValues: true }
 
 let cluster
 beforeEach(async () => {
-  cluster = await MemoryCluster.started(1, { isNew: true })
+  cluster = await MemoryCluster.started(1)
 })
 afterEach(async () => {
   vi.restoreAllMocks()

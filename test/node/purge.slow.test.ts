@@ -14,7 +14,7 @@ let cluster
 let audited
 beforeEach(async () => {
   audited = []
-  cluster = await MemoryCluster.started(3, { isNew: true, audit: { write: (line) => audited.push(line) } })
+  cluster = await MemoryCluster.started(3, { audit: { write: (line) => audited.push(line) } })
 })
 afterEach(async () => {
   expect(cluster.failures).toEqual(new Map())

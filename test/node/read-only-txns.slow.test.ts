@@ -15,7 +15,7 @@ let node: string
 afterEach(() => cluster.close())
 
 async function start(size = 1) {
-  cluster = await MemoryCluster.started(size, { isNew: true })
+  cluster = await MemoryCluster.started(size)
   node = cluster.followers[0] ?? 'n1'
   await cluster.mustPut(node, 'k', 'old')
 }

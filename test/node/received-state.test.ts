@@ -12,7 +12,7 @@ afterEach(() => cluster?.close())
 /** n1 is the leader and keeps a short log. */
 async function started(more = {}) {
   const logRetention = { retainBytes: 4_000, retainEntries: 20 }
-  cluster = await MemoryCluster.started(3, { isNew: true, logRetention, ...more })
+  cluster = await MemoryCluster.started(3, { logRetention, ...more })
   await cluster.settled(cluster.node('n1').transferLeadership('n1'))
   await cluster.until(() => cluster.leader === 'n1')
 }

@@ -77,7 +77,7 @@ it('a state mismatch is counted and logged again', async () => {
 })
 
 it('members that responded before one request are probed again before the next', async () => {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   await cluster.advance(1_000)
   const leader = cluster.node(cluster.leader!)
   const [failing, other] = cluster.followers

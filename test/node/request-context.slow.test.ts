@@ -51,7 +51,7 @@ let cluster
 const contextOf = (caller, onFault) => cluster.node('n1').nodeFor(undefined, caller, onFault)
 
 beforeEach(async () => {
-  cluster = await MemoryCluster.started(1, { isNew: true })
+  cluster = await MemoryCluster.started(1)
   await cluster.mustPut('n1', 'a', '1')
 })
 afterEach(() => cluster.close())

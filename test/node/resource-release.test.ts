@@ -40,7 +40,6 @@ const put = (key: string, value = 'v') =>
 
 beforeEach(async () => {
   cluster = await MemoryCluster.started(3, {
-    isNew: true,
     historyRetention: { ageMs: 2 ** 50, revisions: 10, bytes: 2 ** 50 },
     settingsOf: () => ({ watching: { watcherLagBytesMax: 1_000, watchWindowRevisionsMax: 2 } }),
   })

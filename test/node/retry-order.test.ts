@@ -13,7 +13,7 @@ it.each([
   ['LEADERSHIP_LOST', { kind: 'lost' }],
   ['OVERLOADED', { kind: 'not-proposed', code: 'OVERLOADED', detail: 'Full.' }],
 ])('after %s, writes that would overtake fail, and a retry applies all in order', async (code, failure) => {
-  const cluster = await MemoryCluster.started(3, { isNew: true })
+  const cluster = await MemoryCluster.started(3)
   const [follower] = cluster.followers
   await cluster.must(follower, { op: 'session-open', session, ttlMs: 600_000 })
   const texts = Array.from({ length: LIMITS.backlog.capacity / COSTS.append + 2 }, (_, nth) => `${nth},`)

@@ -54,7 +54,7 @@ const order = (name, ...changes) => {
 }
 
 beforeEach(async () => {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   const changes = [
     { kind: 'role', name: 'web', role: { grants: [{ prefix: '', allow: ['read', 'write', 'lock'] }], cluster: [] } },
     { kind: 'account', name: 'admin', account: { roles: ['admin'] } },

@@ -12,7 +12,7 @@ let cluster: MemoryCluster
 afterEach(() => cluster?.close())
 
 async function start(): Promise<string> {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   await cluster.advance(1_000)
   return cluster.leader!
 }

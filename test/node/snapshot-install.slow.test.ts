@@ -112,7 +112,8 @@ describe('an installed snapshot', () => {
   it('serves waiting reads from its own data only', async () => {
     const { behind, leader } = await withOneBehind()
     const stale = await cluster.answer(cluster.read(behind, 'k3', { consistency: 'stale' }))
-    expect(stale).toMatchObject({ entry: undefined, stalenessMs: undefined })
+    expect(stale).toMatchObject({ entry: undefined })
+    expect(stale.stalenessMs).toBeGreaterThan(500)
     const tooStale = await cluster.answer(cluster.read(behind, 'k3', { consistency: 'stale', maxStaleMs: 100 }))
     expect(tooStale).toMatchObject({ code: 'TOO_STALE' })
     const fresh = cluster.read(behind, 'k3')

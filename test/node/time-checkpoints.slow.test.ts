@@ -10,7 +10,7 @@ let cluster: MemoryCluster
 let grantedAtMs: number
 
 beforeEach(async () => {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   await cluster.advance(1_000)
   grantedAtMs = cluster.clock.now()
   await cluster.must(cluster.leader!, { op: 'lease-grant', lease: LEASE, ttlMs: TTL_MS })

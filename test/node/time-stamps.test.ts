@@ -1,6 +1,5 @@
 // The deadlines that the log must reach, and when the members' own counts can replace its time stamps.
 import { expect, it } from 'vitest'
-import { SAVED_TIME_VERSION } from '../../src/api/cluster-version.ts'
 import { nextDeadlineMs } from '../../src/node/time/expiry.ts'
 import { recoverTimeMs, TimeCheckpoints } from '../../src/node/time/time-checkpoints.ts'
 import { sequencesOf } from '../support/combinations.ts'
@@ -18,15 +17,14 @@ it('the next deadline is the earlier of a lease and a token', () => {
 it.each([17, 400 * HOUR_MS])(
   'after a stamp at %i, none is needed for an hour unless an expiry is near',
   (stampedMs) => {
-    for (const clusterVersion of [SAVED_TIME_VERSION - 1, SAVED_TIME_VERSION])
-      for (const elapsedMs of [0, HOUR_MS - 1, HOUR_MS])
-        for (const leftMs of [600_000, 600_001]) {
-          const timeMs = stampedMs + elapsedMs
-          const ports = { timeStore: {}, states: { current: { meta: { clusterVersion, clusterTimeMs: stampedMs } } } }
-          const driver = { applier: { coordination: coordinationOf(timeMs + leftMs) } }
-          const isReplaced = clusterVersion === SAVED_TIME_VERSION && elapsedMs < HOUR_MS && leftMs > 600_000
-          expect(new TimeCheckpoints(ports, driver, { timeMs }).replaceStamps).toBe(isReplaced)
-        }
+    for (const elapsedMs of [0, HOUR_MS - 1, HOUR_MS])
+      for (const leftMs of [600_000, 600_001]) {
+        const timeMs = stampedMs + elapsedMs
+        const ports = { timeStore: {}, states: { current: { meta: { clusterTimeMs: stampedMs } } } }
+        const driver = { applier: { coordination: coordinationOf(timeMs + leftMs) } }
+        const isReplaced = elapsedMs < HOUR_MS && leftMs > 600_000
+        expect(new TimeCheckpoints(ports, driver, { timeMs }).replaceStamps).toBe(isReplaced)
+      }
   },
 )
 

@@ -6,7 +6,7 @@ import { credentialsOf, tokenFor } from '../support/tokens.ts'
 let cluster: MemoryCluster
 
 beforeEach(async () => {
-  cluster = await MemoryCluster.started(3, { isNew: true })
+  cluster = await MemoryCluster.started(3)
   await cluster.advance(1_000)
 })
 afterEach(() => cluster.close())

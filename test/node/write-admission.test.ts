@@ -47,15 +47,6 @@ test('the leader accepts a forwarded transaction of the largest size', () => {
   expect(fixture.sent[0].commands[0].success).toHaveLength(WIRE_LIMITS.anyTxnOperationsMax)
 })
 
-test('a value that needs the upgrade fails alone, not with its forwarded group', () => {
-  const large = submit(put({ value: Buffer.alloc(WIRE_LIMITS.valueBytesMaxV5 + 1) }))
-  const small = submit(put({ key: 'b' }))
-  fixture.clock.settle()
-  fixture.sent[0].answer({ kind: 'not-proposed', code: 'VALUE_TOO_LARGE', detail: 'too large' })
-  expect(large).toMatchObject([{ code: 'VALUE_TOO_LARGE' }])
-  expect(small).toEqual([])
-})
-
 test('a write waits during bootstrap, and keeps its author', () => {
   Object.assign(fixture, { isLeader: true, isBootstrapping: true, clusterVersion: 1 })
   const outcomes = submit(put({ annotation: { client: 'deploy', note: '' } }))

@@ -32,7 +32,7 @@ describe.each(['enforce', 'permissive'])('in the mode %s', (mode) => {
     call(name, (node, done) => node[command.op === 'lock' ? 'acquire' : 'write'](command, 5_000, done))
 
   beforeAll(async () => {
-    cluster = await MemoryCluster.started(3, { isNew: true })
+    cluster = await MemoryCluster.started(3)
     await cluster.advance(1_000)
     const account = { kind: 'account', name: 'shop', account: { roles: ['admin'] } }
     const changes = [account, tokenFor('shop'), { kind: 'mode', mode }]
@@ -90,7 +90,7 @@ describe.each(['enforce', 'permissive'])('in the mode %s', (mode) => {
 })
 
 it('in the mode off, a change of existing accounts still needs a token', async () => {
-  const cluster = await MemoryCluster.started(1, { isNew: true })
+  const cluster = await MemoryCluster.started(1)
   onTestFinished(() => cluster.close())
   await cluster.advance(1_000)
   const account = { kind: 'account', name: 'shop', account: { roles: ['admin'] } }

@@ -27,7 +27,6 @@ export class WriteFixture implements WritePort {
   leaderId: NodeId | undefined = LEADER
   appliedIndex = 0
   backlogIndex = 0
-  clusterVersion = 4
   isBootstrapping = false
   canServe = true
   term = 1

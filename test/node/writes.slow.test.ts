@@ -30,7 +30,6 @@ describe('the write path', () => {
   })
 
   it('keeps the order of writes when a new leader lacks an earlier one', () => {
-    fixture.clusterVersion = CLUSTER_VERSION_MAX
     submit(appendTo('a'))
     expect(sentOps()).toEqual(['append'])
     fixture.term = 2
@@ -142,13 +141,12 @@ describe('the write path', () => {
     const outcome = fixture.put('a')
     fixture.clock.settle()
     fixture.sent[0]!.answer({ kind: 'lost' })
-    fixture.advance(1_500)
+    fixture.advance(LIMITS.leaderWaitMsMax + 100)
     expect(errorOf(outcome)).toEqual({ code: 'LEADERSHIP_LOST', outcome: 'unknown' })
     expect(fixture.sent.length).toBe(1)
   })
 
   it('after a lost connection, an entry of the next leader proves that the write was lost, and it is sent again', () => {
-    fixture.clusterVersion = CLUSTER_VERSION_MAX
     fixture.term = 3
     const outcome = fixture.put('a')
     fixture.clock.settle()
@@ -167,7 +165,6 @@ describe('the write path', () => {
   })
 
   it('a snapshot may hide a write whose entry is not known: its outcome stays unknown', () => {
-    fixture.clusterVersion = CLUSTER_VERSION_MAX
     fixture.term = 3
     const outcome = fixture.put('a')
     fixture.clock.settle()

@@ -3,7 +3,8 @@
 import pino from 'pino'
 import { expect, it } from 'vitest'
 import { systemClock } from '../../src/system-clock.ts'
-import { CLUSTER_VERSION_MAX, STORES_VERSION } from '../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
+import { SINCE } from '../../src/api/replay-rules.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { EMPTY_CATALOG } from '../../src/api/stores.ts'
 import { firstNumber, newAdministrator, bootstrapEntries } from '../../src/restore/bootstrap-entries.ts'
@@ -99,7 +100,7 @@ it('an admin token enforces accounts although the catalog lists a store without 
 
 it.each([
   ['main gets the latest cluster version', false, CLUSTER_VERSION_MAX],
-  ['store can still be joined by the first release with stores', true, STORES_VERSION],
+  ['store can still be joined by the first release with stores', true, SINCE.stores],
 ])('a restored %s', async (_, isStore, version) => {
   const node = { dataDir: temporaryDirectory(), name: 'n1', peer: '127.0.0.1:1', isStore }
   const staging = await StagingDirectory.open({ ...node, clock: systemClock, logger: pino({ level: 'silent' }) })

@@ -23,7 +23,6 @@ export const LONG: readonly string[] = [
   'test/system/cluster/docs.test.ts',
   'test/system/cluster/faults.test.ts',
   'test/system/cluster/upgrade.test.ts',
-  'test/system/cluster/upgrade-from-later.test.ts',
   'test/system/cluster/corruption.test.ts',
   'test/system/cluster/locking.test.ts',
   'test/system/cluster/rejections.test.ts',

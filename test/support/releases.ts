@@ -1,5 +1,5 @@
-// Loads the fixtures in test/system/compatibility: each earlier release's package, its data directories, and the
-// content that it read from them.
+// Loads the fixtures in test/system/compatibility: the last release's package, each release's data directories and
+// backups, and the content that it read from them.
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { mkdir, readFile, readdir, symlink } from 'node:fs/promises'
@@ -7,8 +7,6 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { request } from 'undici'
-import { HISTORY_VERSION } from '../../src/api/cluster-version.ts'
-import { runsAllCases } from './cases.ts'
 import type { ClusterOptions } from './real-cluster.ts'
 
 export const run = promisify(execFile)
@@ -22,9 +20,6 @@ export const RELEASES = readdirSync(FIXTURES)
   .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
 export const LAST_RELEASE = RELEASES.at(-1)!
 
-/** Whether this run tests a rolling upgrade from the release. The data of every release is always tested. */
-export const isUpgradeTested = (release: string): boolean => release === LAST_RELEASE || runsAllCases()
-
 /**
  * The settings with which the directories were written and must be opened. The cluster token lets a member change its
  * address, and compaction is disabled so that history can be compared.
@@ -32,7 +27,7 @@ export const isUpgradeTested = (release: string): boolean => release === LAST_RE
 export const FIXTURE_FLAGS = ['--cluster-token', 'released', '--log-segment-size', '4MiB', '--history-age', '8760h']
 
 /**
- * Unpacks the package into an existing directory and resolves with its executable. It uses this checkout's
+ * Unpacks the last release into an existing directory and resolves with its executable. It uses this checkout's
  * dependencies.
  */
 export async function unpackRelease(release: string, folder: string): Promise<string> {
@@ -51,18 +46,20 @@ export async function unpackTypes(release: string, folder: string): Promise<stri
 export async function unpackData(release: string, name: string, folder: string): Promise<ClusterOptions> {
   await mkdir(folder)
   await run('tar', ['-xzf', pathOf(release, `${name}.tgz`), '-C', folder])
-  const nodes = (await readdir(folder)).length
+  const nodes = (await readdir(folder)).filter((entry) => /^n\d$/.test(entry)).length
   return { nodes, dataDir: (node) => join(folder, node), flags: FIXTURE_FLAGS }
 }
 
+type SavedContent = Readonly<Record<string, unknown>>
+
 /** The content that the release itself read from the directories. */
-export const savedContent = async (release: string, name: string): Promise<unknown> =>
+export const savedContent = async (release: string, name: string): Promise<SavedContent> =>
   JSON.parse(await readFile(pathOf(release, `${name}.json`), 'utf8'))
 
 const withoutTimes = (name: string, value: unknown): unknown => (name === 'ttlMs' ? undefined : value)
 
-/** Reads all parts of the state that do not change with time. */
-export async function contentOf({ url }: { readonly url: string }): Promise<unknown> {
+/** Reads all parts of the state that do not change with time. With `saved`, it reads only the parts that it has. */
+export async function contentOf({ url }: { readonly url: string }, saved?: SavedContent): Promise<SavedContent> {
   const read = async (path: string): Promise<Record<string, unknown>> => {
     const { statusCode, body } = await request(`${url}${path}`)
     const text = await body.text()
@@ -77,9 +74,8 @@ export async function contentOf({ url }: { readonly url: string }): Promise<unkn
   const { leases } = (await read('/v1/leases')) as { leases: { id: string; keyCount: number }[] }
   // The digest also covers what no route exposes: sessions and results stored for retries.
   const { digest } = await read('/v1/digest')
-  const { clusterVersion } = await read('/v1/cluster')
   const history = []
-  if (Number(clusterVersion) >= HISTORY_VERSION)
+  if (saved === undefined || 'history' in saved)
     for (const key of ['key/7', 'noted', 'purged']) history.push((await read(`/v1/history?key=${key}`))['changes'])
   return {
     ...(history.length === 0 ? {} : { history }),

@@ -278,7 +278,6 @@ export const CASES = {
     putJson: inTransaction((tx, key) => (tx.putJson(key, 1), tx.get(key))),
     delete: inTransaction((tx, key) => (tx.delete(key), tx.get(key))),
     add: inTransaction((tx, key) => tx.add(key, 2)),
-    commit: (c) => c.transaction((tx) => tx.commit()),
   },
   Entry: {
     text: (c, p) => eachKey(p, async (key) => (await c.get(key))?.text()),

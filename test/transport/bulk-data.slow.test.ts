@@ -5,7 +5,6 @@ import type { Message } from '../../src/raft/index.ts'
 import { decodeHello, type Channel } from '../../src/transport/handshake-codec.ts'
 import { forward, heartbeat, TestCluster, until, type NodeOptions, type TestNode } from './support/network.ts'
 
-const VERSION_1: NodeOptions = { versions: { min: 1, max: 1 } }
 /** The magic and the prefix of the hello frame. */
 const HELLO_OFFSET = 16
 
@@ -92,16 +91,6 @@ describe('appends', () => {
       await arrivalOf(b, term)
       expect(channels.get('raft').bytesRead > 1_000_000).toBe(term === 2)
     }
-  })
-
-  test('share the Raft connection with a peer of protocol version 1, which receives no pings', async () => {
-    const [a, b] = [await cluster.start(1, { limits: { aliveMs: 60_000 } }), await cluster.start(2, VERSION_1)]
-    await until('connected', () => a.handlers.up.has(b.id))
-    expect(a.transport.stats()['sent_bytes']).toBe(0)
-    expect(a.transport.roundTripMs(b.id)).toBeLessThan(Infinity)
-    a.transport.send([append(a, b, 1, 1_000_000), heartbeat(a.id, b.id, 2)])
-    await arrivalOf(b, 2)
-    expect([termsAt(b), channels.has('append')]).toEqual([[1, 2], false])
   })
 
   test('of an exited peer are delivered before it is reported gone', async () => {

@@ -1,13 +1,7 @@
-// Tests encrypted peer connections: which peers are rejected, what is visible on the wire, older releases, and secret
-// rotation.
-import { mkdtemp, rm } from 'node:fs/promises'
-import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+// Tests encrypted peer connections: which peers are rejected, what is visible on the wire, and secret rotation.
 import { connect, createServer, type ConnectionOptions, type TlsOptions } from 'node:tls'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { callerOptions } from '../../src/transport/encryption.ts'
-import { unpackRelease } from '../support/releases.ts'
 import { MAGIC } from '../../src/transport/frame.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from './support/certificate.ts'
 import {
@@ -58,17 +52,6 @@ describe('a server without the key', () => {
   })
 })
 
-async function olderTransport(): Promise<NonNullable<NodeOptions['make']>> {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-transport-'))
-  onTestFinished(() => rm(folder, { recursive: true }))
-  await unpackRelease('0.1.0', folder)
-  const module = join(folder, 'package', 'dist', 'transport', 'tcp-transport.js')
-  const { TcpTransport } = createRequire(import.meta.url)(module) as {
-    TcpTransport: new (options: object) => never
-  }
-  return ({ secrets: [secret], ...options }) => new TcpTransport({ ...options, secret })
-}
-
 const TLS = 0x16
 const PLAIN = 'Q'.charCodeAt(0)
 
@@ -109,18 +92,13 @@ describe('between nodes', () => {
     return cluster.start(number, options)
   }
 
-  test('nothing is readable on the wire when all members encrypt, not even identities', async () => {
+  test('nothing is readable on the wire, not even identities', async () => {
     let isReadable = false
     for (const number of [1, 2, 3])
       listen(number, (piece) => {
         isReadable ||= [MAGIC, ...cluster.members.map(({ id }) => id)].some((text) => piece.includes(text))
       })
-    const nodes: TestNode[] = []
-    for (const number of [1, 2, 3]) {
-      const handlers = new RecordingHandlers()
-      handlers.mustEncrypt = () => true
-      nodes.push(await cluster.start(number, { handlers }))
-    }
+    const nodes = await cluster.startAll()
     await connected(nodes)
     nodes[0]!.transport.send([heartbeat(nodes[0]!.id, nodes[1]!.id, 5)])
     await until('it arrives', () => nodes[1]!.handlers.messages.length === 1)
@@ -133,40 +111,16 @@ describe('between nodes', () => {
     }
   })
 
-  test('a member of release 0.1.0 is dialled in plaintext, before its upgrade and after a downgrade', async () => {
-    const make = await olderTransport()
-    for (const number of [1, 2]) listen(number)
-    const one = await cluster.start(1)
-    let two = await cluster.start(2, { make })
-    await connected([one, two])
-    expect(new Set(open(1, 2))).toEqual(new Set([PLAIN]))
-
-    two = await restart(two, 2, { self: { boot: 2 } })
-    await connected([one, two])
-    await until('the append connections are up', () =>
-      [one, two].every(({ transport }, at) => transport.stats()['connections_accepted'] === [2 + 3, 3][at]),
-    )
-    expect(new Set(open(1, 2))).toEqual(new Set([TLS]))
-
-    two = await restart(two, 2, { make, self: { boot: 3 } })
-    await connected([one, two])
-    expect(new Set(open(1, 2))).toEqual(new Set([PLAIN]))
-    expect(one.logger.warnings).toEqual([])
-  })
-
-  test.each([
-    ['encrypted', 4],
-    ['plain, as with release 0.1.0', undefined],
-  ])('the secret changes while the nodes run, one node at a time: %s', async (_kind, clusterVersionMax) => {
-    const start = { secrets: ['the earlier secret'], self: { clusterVersionMax } }
+  test('the secret changes while the nodes run, one node at a time', async () => {
+    const start = { secrets: ['the earlier secret'] }
     const nodes = await cluster.startAll(start)
     let boot = 0
     for (const secrets of [['the later secret', 'the earlier secret'], ['the later secret']])
       for (const at of [0, 1, 2]) {
-        nodes[at] = await restart(nodes[at]!, at + 1, { secrets, self: { clusterVersionMax, boot: ++boot } })
+        nodes[at] = await restart(nodes[at]!, at + 1, { secrets, self: { boot: ++boot } })
         await connected(nodes)
       }
-    const late = await restart(nodes[2]!, 3, { ...start, self: { clusterVersionMax, boot: ++boot } })
+    const late = await restart(nodes[2]!, 3, { ...start, self: { boot: ++boot } })
     await until('it is refused', () => late.handlers.refusals.length === 2)
     expect(late.handlers.refusals).toMatchObject([{ refusal: 'secret' }, { refusal: 'secret' }])
     expect(late.handlers.up.size).toBe(0)

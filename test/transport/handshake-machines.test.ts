@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
 import { encodeFrame, FRAME, PeerFrameReader, MAGIC, type OutgoingFrame } from '../../src/transport/frame.ts'
-import { decodeHello, encodeHello } from '../../src/transport/handshake-codec.ts'
 import {
   CalleeHandshake,
   CallerHandshake,
@@ -16,6 +15,7 @@ const context = (number: number, extra: Partial<HandshakeContext> = {}): Handsha
   clusterId: CLUSTER,
   self: helloOf(number),
   secrets: ['secret'],
+  isEncrypted: true,
   versions: { min: 1, max: 1 },
   members: new Map([1, 2].map((one) => [idOf(one), { id: idOf(one), name: `n${one}`, peer: '127.0.0.1:1' }])),
   random: (bytes) => randomBytes(bytes),
@@ -58,13 +58,6 @@ function talk(
   return outcomes
 }
 
-/** Modifies the hello to claim that the caller cannot encrypt. */
-const hide = (frame: OutgoingFrame, number: number): OutgoingFrame => {
-  if (number > 0) return frame
-  const hello = decodeHello(Buffer.concat(frame.chunks).subarray(PREFIX_BYTES))
-  return encodeFrame(FRAME.hello, encodeHello({ ...hello, caller: helloOf(1) }))
-}
-
 describe('without sockets', () => {
   test('both sides accept and identify each other', () => {
     expect(talk((frame) => frame)).toEqual([
@@ -78,12 +71,9 @@ describe('without sockets', () => {
     for (const outcome of outcomes) expect(outcome).toMatchObject({ kind: 'refused', code: 'cluster-id' })
   })
 
-  test('plaintext is rejected if both sides can encrypt, even if the hello is altered to hide that', () => {
-    const modern = { self: helloOf(1, { clusterVersionMax: 4 }) }
-    const refused = { kind: 'refused', by: 'peer', code: 'encryption' }
-    expect(talk((frame) => frame, { isEncrypted: false }, modern)[0]).toMatchObject(refused)
-    expect(talk((frame) => frame, { isEncrypted: true }, modern)[0]).toMatchObject({ kind: 'accepted' })
-    expect(talk(hide, { isEncrypted: false }, modern)[0]).toMatchObject({ kind: 'refused', by: 'peer', code: 'secret' })
+  test('plaintext is rejected if both sides have a secret', () => {
+    const [outcome] = talk((frame) => frame, { isEncrypted: false })
+    expect(outcome).toMatchObject({ kind: 'refused', by: 'peer', code: 'encryption' })
   })
 
   test('a rejection in a verdict is authenticated only if the verdict is unmodified', () => {

@@ -4,6 +4,7 @@ import { createServer } from 'node:net'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/lib/deferred.ts'
 import type { PeerRejection } from '../../src/node/ports.ts'
+import { acceptSocket } from '../../src/transport/encryption.ts'
 import {
   encodeFrame,
   FRAME,
@@ -19,7 +20,16 @@ import {
   proofOf,
   type HandshakeRejection,
 } from '../../src/transport/handshake-codec.ts'
-import { CLUSTER, heartbeat, helloOf, RecordingHandlers, TestCluster, until, type TestNode } from './support/network.ts'
+import {
+  CLUSTER,
+  heartbeat,
+  helloOf,
+  realClock,
+  RecordingHandlers,
+  TestCluster,
+  until,
+  type TestNode,
+} from './support/network.ts'
 
 let cluster: TestCluster
 
@@ -33,9 +43,10 @@ const refusal = (code: PeerRejection): HandshakeRejection => ({ code, detail: 'y
 
 /** Responds to the hellos of n1 with each rejection in turn, either on its own or in a verdict with an invalid MAC. */
 async function refusedBy(answer: (code: PeerRejection, frame: Frame) => OutgoingFrame): Promise<TestNode> {
-  const node = await cluster.start(1, { secrets: ['known to members'] })
+  const secrets = ['known to members']
+  const node = await cluster.start(1, { secrets })
   let calls = 0
-  const server = createServer((socket) => {
+  const respond = (socket): void => {
     const code = calls++ % 2 === 0 ? 'incarnation' : 'set-back'
     const reader = new PeerFrameReader(10_000)
     socket.on('error', () => {})
@@ -46,7 +57,10 @@ async function refusedBy(answer: (code: PeerRejection, frame: Frame) => Outgoing
         return true
       }),
     )
-  })
+  }
+  // TLS alone would keep an impostor out, so it is allowed to pass that step.
+  const options = { secrets, clock: realClock, timeoutMs: 20_000, onReady: respond, onFailed: () => {} }
+  const server = createServer((socket) => acceptSocket(socket, options))
   await new Promise<void>((resolve) => {
     server.listen(0, '127.0.0.1', resolve)
   })
@@ -67,7 +81,7 @@ describe("an impostor at a member's address", () => {
     const node = await refusedBy((code, { type, header }) => {
       if (type === FRAME.hello) {
         const challenge = encodeChallenge({
-          versions: { min: 1, max: 1 },
+          versions: { min: 2, max: 2 },
           clusterId: CLUSTER,
           hasSecret: true,
           nonce: randomBytes(32),

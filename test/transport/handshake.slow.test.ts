@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { MemberInfo, PeerHello, PeerRejection } from '../../src/node/ports.ts'
+import type { MemberInfo, PeerRejection } from '../../src/node/ports.ts'
 import { encodeFrame, FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
 import { decodeHello, encodeHello, proofOf } from '../../src/transport/handshake-codec.ts'
 import {
@@ -31,8 +31,6 @@ const pair = async (a: NodeOptions, b: NodeOptions): Promise<[TestNode, TestNode
   await cluster.start(2, b),
 ]
 
-const encrypting = (secret: string): NodeOptions => ({ secrets: [secret], self: { clusterVersionMax: 4 } })
-
 async function expectRefusal(
   node: TestNode,
   peer: string,
@@ -49,8 +47,13 @@ describe('rejections between two nodes', () => {
   test.each<[string, NodeOptions, NodeOptions, PeerRejection, RegExp]>([
     ['another cluster', { clusterId: '00000000000000c2' }, {}, 'cluster-id', /need the same --initial-cluster/],
     ['another secret', { secrets: ['one'] }, { secrets: ['two'] }, 'secret', /does not know the peer secret/],
-    ['another secret, encrypted', encrypting('one'), encrypting('two'), 'secret', /does not know the peer secret/],
-    ['a secret where the other has none', { secrets: ['one'] }, {}, 'secret', /has one|has none/],
+    [
+      'a secret where the other has none',
+      { secrets: ['one'] },
+      {},
+      'secret',
+      /has one|has none|does not know the peer secret/,
+    ],
     [
       'no common protocol version',
       { versions: { min: 3, max: 4 } },
@@ -71,37 +74,13 @@ describe('rejections between two nodes', () => {
     expect(one.handlers.refusals.length).toBeLessThanOrEqual(2)
   })
 
-  test.each([
-    ['0.2.0', 4, 'removed'],
-    ['this', 5, 'declared-lost'],
-  ] as const)(
-    'a member of a lost cluster receives an authenticated rejection (release %s)',
-    async (_, version, refusal) => {
-      const secrets = ['of both clusters']
-      const lostClusters = new Map([[CLUSTER, 'it was declared lost']])
-      const [, old] = await pair(
-        { clusterId: '00000000000000c2', secrets, lostClusters, self: { clusterVersionMax: 5 } },
-        { secrets, self: { clusterVersionMax: version } },
-      )
-      // This code is reported only if the rejection is authenticated.
-      await expectRefusal(old, idOf(1), refusal, 'it was declared lost')
-      expect(old.handlers.connections).toEqual([])
-    },
-  )
-
-  test("a fenced member of a lost cluster learns the caller's identity, and the caller admits no peer", async () => {
-    const [one, old] = await pair(
-      { clusterId: '00000000000000c2', members: [], self: { peer: cluster.members[0]!.peer } },
-      { members: [] },
-    )
-    const seen: PeerHello[] = []
-    old.handlers.admit = (peer) => void seen.push(peer)
-    one.handlers.admit = () => {
-      throw new Error('a stranger became a member')
-    }
-    one.transport.fence(CLUSTER, cluster.members[1]!, 1_000)
-    await until('it is called', () => seen.length > 0)
-    expect(seen[0]).toMatchObject({ id: one.id, name: 'n1' })
+  test('a member of a lost cluster receives an authenticated rejection', async () => {
+    const secrets = ['of both clusters']
+    const lostClusters = new Map([[CLUSTER, 'it was declared lost']])
+    const [, old] = await pair({ clusterId: '00000000000000c2', secrets, lostClusters }, { secrets })
+    // This code is reported only if the rejection is authenticated.
+    await expectRefusal(old, idOf(1), 'declared-lost', 'it was declared lost')
+    expect(old.handlers.connections).toEqual([])
   })
 
   test('a shared secret is accepted and never sent', async () => {
@@ -190,7 +169,7 @@ class Stranger {
 
 const helloBytes = (extra: Partial<Parameters<typeof encodeHello>[0]> = {}): Buffer =>
   encodeHello({
-    versions: { min: 1, max: 1 },
+    versions: { min: 2, max: 2 },
     clusterId: CLUSTER,
     hasSecret: false,
     nonce: randomBytes(32),
@@ -263,24 +242,21 @@ describe('raw clients', () => {
     answer.close()
   })
 
-  test('a hello of release 0.1.0 has no cluster versions, and unknown trailing fields are skipped', () => {
-    const versions = { clusterVersionMax: 2, foundedVersion: 1 }
-    const hello = helloBytes({ caller: helloOf(1, versions) })
-    const oldHello = hello.subarray(0, helloBytes().length - 1)
-    const none = { start: undefined, clusterVersionMax: undefined, foundedVersion: undefined }
-    expect(decodeHello(oldHello).caller).toEqual({ ...helloOf(1), ...none })
+  test.each([
+    [{ zone: 'eu-west-1a', leaderRank: 0, foundedVersion: 1 }],
+    [{ zone: 'z'.repeat(64), leaderRank: undefined, peer: '10.0.0.1:7701' }],
+    [{ zone: undefined, leaderRank: 100 }],
+  ])('a hello with %j is read back, and unknown trailing fields are skipped', (fields) => {
+    const caller = helloOf(1, fields)
+    const hello = helloBytes({ caller })
     for (const later of [Buffer.alloc(0), Buffer.of(9, 0), Buffer.of(9, 2, 1, 1, 0x80, 1, 1, 7)])
-      expect(decodeHello(Buffer.concat([hello, later])).caller).toMatchObject(versions)
-    expect(decodeHello(Buffer.concat([oldHello, Buffer.of(0, 9, 1, 5, 1, 1, 3)])).caller).toMatchObject({
-      clusterVersionMax: 3,
-    })
-    expect(() => decodeHello(Buffer.concat([hello, Buffer.of(9, 3, 1)]))).toThrow()
+      expect(decodeHello(Buffer.concat([hello, later])).caller).toEqual(caller)
+    expect(() => decodeHello(Buffer.concat([hello, Buffer.of(9, 3, 1)]))).toThrow('cut short')
   })
 
-  test('a hello of release 0.1.0, which has no process start, is accepted', async () => {
-    const isOfRelease = helloBytes().subarray(0, -1)
-    const one = await introduced('raft', isOfRelease)
-    expect(one.frames.at(-1)?.header.at(-1)).toBe(1)
+  test('an invalid zone is ignored, and the other fields are still read', () => {
+    const caller = helloOf(1, { zone: 'two words', peer: '10.0.0.1:7701' })
+    expect(decodeHello(helloBytes({ caller })).caller).toEqual({ ...caller, zone: undefined })
   })
 
   test('fields that a later version adds to the hello are ignored, but covered by the proof', async () => {
@@ -345,15 +321,14 @@ describe('raw clients', () => {
 
   test('callers that must reconnect with TLS release their handshake slot', async () => {
     await callee.transport.close()
-    callee = await cluster.start(2, { ...encrypting('one'), limits: { handshakesMax: 3 } })
-    const caller = helloOf(1, { clusterVersionMax: 4 })
+    callee = await cluster.start(2, { secrets: ['one'], limits: { handshakesMax: 3 } })
     for (let round = 0; round < 5; round++) {
       const plain = new Stranger(callee.transport.address.port)
-      plain.write(MAGIC, ...encodeFrame(FRAME.hello, helloBytes({ hasSecret: true, caller })).chunks)
+      plain.write(MAGIC, ...encodeFrame(FRAME.hello, helloBytes({ hasSecret: true })).chunks)
       await until(`plain call ${round} is refused`, () => plain.isClosed)
       expect(plain.frames).toHaveLength(1)
     }
-    const peer = await cluster.start(1, encrypting('one'))
+    const peer = await cluster.start(1, { secrets: ['one'] })
     await until('an encrypted call is accepted', () => peer.handlers.up.has(callee.id))
   })
 

@@ -2,7 +2,6 @@
 // time out.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { ForwardResponse } from '../../src/node/ports.ts'
-import { rejectionToText } from '../../src/transport/text-rejections.ts'
 import {
   ENCRYPTED,
   waitForControlChannel,
@@ -39,7 +38,7 @@ describe('forward', () => {
     expect(seen).toEqual([['n1', 1_001, 2 ** 53 - 1, 'commands']])
   })
 
-  test('carries the term in which it may be proposed, except to an older release', async () => {
+  test('carries the term in which it may be proposed, if it has one', async () => {
     const [one, two] = await startBoth()
     const terms: unknown[] = []
     two.handlers.onForward = (_from, number, _commands, answer, term) => {
@@ -65,17 +64,12 @@ describe('forward', () => {
   const rejection = { kind: 'not-proposed', code: 'OVERLOADED', detail: 'Full.', positions: [0, 2, 3, 4] } as const
 
   test.each([
-    [2, 'long-keys', 'long-keys'],
-    [2, 'of-a-later-release', undefined],
-    [1, 'long-keys', undefined],
-  ])('in protocol version %i, returns the rejected positions, and the limit %s as %s', async (max, sent, limit) => {
-    const [one, two] = await startBoth({ versions: { min: 1, max } })
+    ['long-keys', 'long-keys'],
+    ['of-a-later-release', undefined],
+  ])('returns the rejected positions, and the limit %s as %s', async (sent, limit) => {
+    const [one, two] = await startBoth()
     two.handlers.onForward = (_from, _number, _commands, answer) => answer({ ...rejection, limit: sent as never })
     expect(await forward(one.transport, two.id, 1, Buffer.from('x'))).toEqual({ ...rejection, limit })
-  })
-
-  test('describes a rejection in the text that release 0.5.0 parses', () => {
-    expect(rejectionToText(rejection)).toBe('Full. [commands 0-0,2-4]')
   })
 
   test('matches out-of-order responses to their requests', async () => {

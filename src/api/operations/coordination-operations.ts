@@ -1,13 +1,6 @@
 // The rows of the operation table for leases, locks, elections, sessions, expiry and maintenance.
 import { decodeAuthChanges, encodeAuthChanges } from '../auth.ts'
-import {
-  ADVANCE_VERSION,
-  CLAIM_VERSION,
-  MEMBERSHIP_VERSION,
-  PURGE_VERSION,
-  SECURITY_VERSION,
-  STORES_VERSION,
-} from '../cluster-version.ts'
+import { SINCE } from '../replay-rules.ts'
 import * as f from '../codec/command-fields.ts'
 import type {
   AdvanceRevisionCommand,
@@ -75,7 +68,7 @@ export const COORDINATION_OPERATIONS = {
   purge: {
     ...KEYLESS,
     number: 27,
-    since: PURGE_VERSION,
+    since: SINCE.purge,
     codec: layout<PurgeCommand, 'op'>({ op: 'purge' }, { dedup, purgedKey: f.key }),
     isExclusive: true,
     // A purge scans all stored results.
@@ -84,7 +77,7 @@ export const COORDINATION_OPERATIONS = {
   'advance-revision': {
     ...KEYLESS,
     number: 28,
-    since: ADVANCE_VERSION,
+    since: SINCE.advanceRevision,
     codec: layout<AdvanceRevisionCommand, 'op'>(
       { op: 'advance-revision' },
       { dedup, revision: f.revision },
@@ -111,7 +104,7 @@ export const COORDINATION_OPERATIONS = {
   'lease-claim': {
     ...KEYLESS,
     number: 30,
-    since: CLAIM_VERSION,
+    since: SINCE.claims,
     codec: layout<LeaseClaimCommand, 'op'>({ op: 'lease-claim' }, { lease: f.lease }),
   },
   'lease-revoke': {
@@ -208,7 +201,7 @@ export const COORDINATION_OPERATIONS = {
   'begin-life': {
     ...KEYLESS,
     number: 21,
-    since: MEMBERSHIP_VERSION,
+    since: SINCE.membership,
     usage: 'leader',
     codec: layout<BeginLifeCommand, 'op'>({ op: 'begin-life' }, { revision: f.revision, token: f.token }),
     isExclusive: true,
@@ -217,13 +210,13 @@ export const COORDINATION_OPERATIONS = {
   auth: {
     ...KEYLESS,
     number: 22,
-    since: SECURITY_VERSION,
+    since: SINCE.accounts,
     codec: layout<AuthCommand, 'op'>({ op: 'auth' }, { isFirst: bit(1), dedup, changes }),
   },
   catalog: {
     ...KEYLESS,
     number: 29,
-    since: STORES_VERSION,
+    since: SINCE.stores,
     codec: layout<CatalogCommand, 'op'>({ op: 'catalog' }, { catalog }),
   },
 } as const satisfies {

@@ -59,7 +59,7 @@ export async function memberSecurity(
   }
 }
 
-/** The node may run an older release or lack a majority, and the command does not need the `status` permission. */
+/** The node may lack a majority, and the command does not need the `status` permission. */
 function unreported(error: unknown): undefined {
   if (!(error instanceof ClientError) || error.code === 'ABORTED') throw error
   return undefined

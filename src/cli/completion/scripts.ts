@@ -9,7 +9,7 @@ _quorate() {
   local word description
   while IFS=$'\\t' read -r word description; do
     [[ $COMP_WORDBREAKS == *=* ]] && word=\${word#*=}
-    [[ $word == :* ]] || COMPREPLY+=("$word")
+    COMPREPLY+=("$word")
   done < <(quorate complete -- "\${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
 }
 complete -o default -F _quorate quorate
@@ -22,7 +22,7 @@ _quorate() {
   local line
   local -a found
   for line in "\${(@f)$(quorate complete -- "\${(@)words[2,CURRENT]}" 2>/dev/null)}"; do
-    [[ $line == :* ]] || found+=("\${line/$'\\t'/:}")
+    found+=("\${line/$'\\t'/:}")
   done
   if (( $#found )); then
     _describe quorate found
@@ -38,7 +38,7 @@ const FISH = `# fish completion for quorate
 function __quorate_complete
     set -l words (commandline -opc)
     set -l current (commandline -ct)
-    set -l found (quorate complete -- $words[2..-1] "$current" 2>/dev/null | string match -v ':*')
+    set -l found (quorate complete -- $words[2..-1] "$current" 2>/dev/null)
     if set -q found[1]
         printf '%s\\n' $found
     else
@@ -54,7 +54,7 @@ Register-ArgumentCompleter -Native -CommandName quorate -ScriptBlock {
   param($word, $line, $cursor)
   $before = @($line.CommandElements | Select-Object -Skip 1 | Where-Object { $_.Extent.EndOffset -lt $cursor } | ForEach-Object { $_.Extent.Text })
   $current = if ($word) { $word } else { ' ' }
-  quorate complete '--' @before $current 2>$null | Where-Object { $_ -notlike ':*' } | ForEach-Object {
+  quorate complete '--' @before $current 2>$null | ForEach-Object {
     $found, $description = $_ -split "\`t", 2
     [System.Management.Automation.CompletionResult]::new($found, $found, 'ParameterValue', "$description ")
   }

@@ -47,8 +47,7 @@ export function describe(locks: readonly ListedLock[], connection: ConnectionFla
   if (locks.length === 0) return `This account sees no held lock or election.\n${omitted(connection)}\n`
   const rows = locks.map((lock) => {
     const { kind, holder, account = null, heldMs, waiting } = lock
-    const held = heldMs === undefined ? null : shortDuration(heldMs)
-    return [nameOf(lock), kind, ownerOf(holder), account, held, waiting, holder.lease]
+    return [nameOf(lock), kind, ownerOf(holder), account, shortDuration(heldMs), waiting, holder.lease]
   })
   const release = (lease: string): string => suggestedCommand(connection, ['lease', 'revoke', lease])
   const byName = new Map(locks.filter(({ kind }) => kind === 'lock').map((lock) => [nameOf(lock), lock]))
@@ -60,7 +59,7 @@ export function describe(locks: readonly ListedLock[], connection: ConnectionFla
 }
 
 function detailsOf(lock: ListedLock, byName: ReadonlyMap<string, ListedLock>): string[] {
-  const { waiters = [], waiting, holder, possiblyWaitsFor: awaited } = lock
+  const { waiters, waiting, holder, possiblyWaitsFor: awaited } = lock
   const lines = waiters.map(({ account, waitedMs, ...waiter }) => {
     const who = account === undefined ? ownerOf(waiter) : `${ownerOf(waiter)} (account ${account})`
     return `  ${who} has waited at least ${shortDuration(waitedMs)}`

@@ -7,7 +7,6 @@ import { ownCopy } from '../../lib/bytes.ts'
 import type { PutCommand } from '../../api/commands.ts'
 import { isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
 import { deferred } from '../../lib/deferred.ts'
-import type { Omittable } from '../../lib/omittable.ts'
 import type { ClientCore } from '../core.ts'
 import { leaseRequest } from './lease-info.ts'
 import { discardLease, grant, newTerm, renew, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
@@ -51,14 +50,8 @@ export interface Registration extends AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/**
- * The result of `keepRegistered`: a `Registration` with an `update` method. The method is always present, so call
- * `registration.update(value)` without `?.`. It is declared optional only so that you can assign a plain
- * `Registration`, such as a test double, to this type.
- */
-export interface UpdatableRegistration extends Registration, Omittable<Updatable> {}
-
-interface Updatable {
+/** The result of `keepRegistered`. */
+export interface UpdatableRegistration extends Registration {
   /**
    * Changes the value, and writes the key again if it is missing. Resolves once the key has this value, or the value of
    * a later `update`. The registration recovers from two kinds of failure:

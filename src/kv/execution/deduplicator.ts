@@ -1,7 +1,7 @@
 // Recognizes a retried write by its session and sequence number, or by its idempotency key, and returns the original
 // result (Raft dissertation, §6.3). The state for this is replicated, so it survives leader changes, restarts and
 // snapshots.
-import { LIMITS_VERSION } from '../../api/cluster-version.ts'
+import { SINCE } from '../../api/replay-rules.ts'
 import type { Command, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { isCoordination } from '../../api/operations/table.ts'
@@ -100,7 +100,9 @@ export class Deduplicator {
   /** Whether a limit is reached. From cluster version 6, coordination commands may exceed the limit by `reserve`. */
   #isOver(used: number, limit: number, reserve: number, command: Command): boolean {
     if (used < limit) return false
-    return used >= limit + reserve || this.#context.clusterVersion < LIMITS_VERSION || !isCoordination(command)
+    return (
+      used >= limit + reserve || this.#context.clusterVersion < SINCE.deduplicationReserve || !isCoordination(command)
+    )
   }
 }
 

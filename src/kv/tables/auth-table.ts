@@ -9,7 +9,7 @@ import {
   type Role,
   type TokenRecord,
 } from '../../api/auth.ts'
-import { PERMISSION_RULES_VERSION } from '../../api/cluster-version.ts'
+import { SINCE } from '../../api/replay-rules.ts'
 import type { AuthCommand } from '../../api/commands.ts'
 import type { RejectionReason } from '../../api/rejections.ts'
 import { NO_PERMISSIONS, PermissionSet } from '../../api/permission-set.ts'
@@ -101,7 +101,7 @@ export class AuthTable implements AuthState {
     const before = this.#content
     if (isFirst && before.accounts.size > 0) return 'auth-exists'
     const draft = new Draft(before, context.clusterTimeMs)
-    const isPermanent = context.clusterVersion >= PERMISSION_RULES_VERSION && draft.hasAdmin(true)
+    const isPermanent = context.clusterVersion >= SINCE.permanentAdministrator && draft.hasAdmin(true)
     for (const change of changes) {
       const rejection = draft.change(change)
       if (rejection !== undefined) return rejection

@@ -1,7 +1,7 @@
 // Counts leases and their keys by class, and decides whether there is room for more. All classes share one limit. From
 // cluster version 6, each class except `ttl` also has a reserve that the other classes cannot use, so that keys with a
 // TTL cannot prevent clients from acquiring locks.
-import { LIMITS_VERSION } from '../../api/cluster-version.ts'
+import { SINCE } from '../../api/replay-rules.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import type { LeaseFields } from './rows.ts'
@@ -67,7 +67,7 @@ export class LeaseQuota {
    */
   admitsKey(leaseClass: LeaseClass, isFirst: boolean, clusterVersion: number): boolean {
     const { keys, keyBytes } = this.#total
-    if (clusterVersion < LIMITS_VERSION) return keys < KV_LIMITS.attachedKeysMax
+    if (clusterVersion < SINCE.leaseReserves) return keys < KV_LIMITS.attachedKeysMax
     if (keyBytes < KV_LIMITS.attachedBytesMax && (isFirst || keys < KV_LIMITS.attachedKeysMax)) return true
     const own = this.#byClass[leaseClass]
     return (
@@ -79,4 +79,4 @@ export class LeaseQuota {
 }
 
 const hasReserve = (leaseClass: LeaseClass, clusterVersion: number): boolean =>
-  clusterVersion >= LIMITS_VERSION && leaseClass !== 'ttl'
+  clusterVersion >= SINCE.leaseReserves && leaseClass !== 'ttl'

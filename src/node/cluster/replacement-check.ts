@@ -65,7 +65,7 @@ export class ReplacementCheck {
     const { clusterId, lostClusters } = this.#parts
     const isLost = (id: string): boolean => lostClusters.some((lost) => lost.clusterId === id)
     // An earlier replacement that was itself declared lost is fenced instead.
-    if (isLost(other.clusterId) || other.lostClusters?.some((lost) => isLost(lost.clusterId)) !== true) return
+    if (isLost(other.clusterId) || !other.lostClusters.some((lost) => isLost(lost.clusterId))) return
     // The error must name the node that remains: one that serves, or else the lowest id.
     const rank = ({ isAsking, clusterId: id }: Pick<Replacement, 'isAsking' | 'clusterId'>): string =>
       isAsking ? id : ''

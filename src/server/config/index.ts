@@ -1,7 +1,7 @@
 // The module's interface: `loadConfig` reads a node's configuration, and `clusterId` and `memberId` derive its ids.
 export { loadConfig, needsAccounts } from './node-config.ts'
 export { completeConfig } from './partial-config.ts'
-export type { PartialNodeConfig, PublicConfig, PublicLoadedConfig } from './partial-config.ts'
+export type { PartialNodeConfig } from './partial-config.ts'
 export type { BackupConfig, LoadedConfig, NodeConfig, TlsConfig } from './node-config.ts'
 export type { ConfigInput } from './settings.ts'
 export { ConfigError } from './config-error.ts'

@@ -2,13 +2,7 @@
 import { stderr } from 'node:process'
 import type { Logger as PinoLogger } from 'pino'
 import { realPath, withAbsolutePaths } from '../config/absolute-paths.ts'
-import {
-  ConfigError,
-  type PartialNodeConfig,
-  type LoadedConfig,
-  type NodeConfig,
-  type PublicConfig,
-} from '../config/index.ts'
+import { ConfigError, type PartialNodeConfig, type LoadedConfig, type NodeConfig } from '../config/index.ts'
 import type { Logger } from '../../node/ports.ts'
 import { createLogger } from '../observability/logger.ts'
 import { loadModule } from '../../package-root.ts'
@@ -21,14 +15,11 @@ import { WorkerSupervisor } from './worker-supervisor.ts'
  * Starts a node in this process: `await startNode({ dataDir: 'data' })`. Opens only the ports named in the options.
  */
 export function startNode(options: EmbedOptions): Promise<EmbeddedNode>
-/** Starts a node with a hand-written configuration. Omitted optional fields get their defaults. */
-export function startNode(config: PartialNodeConfig, logger: PinoLogger): Promise<RunningNode>
 /**
- * Starts a node with a configuration from `loadConfig`. Resolves once the node is listening, even if the cluster has no
- * leader yet.
+ * Starts a node with a configuration from `loadConfig`, or with a hand-written one, whose omitted fields get their
+ * defaults. Resolves once the node is listening, even if the cluster has no leader yet.
  */
-// oxlint-disable-next-line typescript/unified-signatures -- Parameters<typeof startNode> uses the last overload
-export function startNode(config: PublicConfig, logger: PinoLogger): Promise<RunningNode>
+export function startNode(config: PartialNodeConfig, logger: PinoLogger): Promise<RunningNode>
 export async function startNode(
   given: EmbedOptions | PartialNodeConfig,
   logger?: PinoLogger,

@@ -8,6 +8,6 @@ export const readSelf = (signal?: AbortSignal): Promise<Self> => json<Self>('/v1
 
 /** Returns the readable grants under a folder. There are none unless permissions are enforced. */
 export async function readScopes(folder: UiKey, signal: AbortSignal): Promise<KeyScope[]> {
-  const { mode, grants = [] } = await readSelf(signal)
+  const { mode, grants } = await readSelf(signal)
   return mode === 'enforce' ? readableScopes(grants, folder) : []
 }

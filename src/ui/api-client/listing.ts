@@ -88,7 +88,7 @@ let denied: { readonly prefix: UiKey; readonly error: unknown } | undefined
 async function checkEarlierDenial(prefix: UiKey, signal: AbortSignal): Promise<void> {
   if (denied?.prefix !== prefix) return
   const { error } = denied
-  const { mode, grants = [] } = await readSelf(signal)
+  const { mode, grants } = await readSelf(signal)
   const isReadable = readableScopes(grants, '').some(({ name, isKey }) => !isKey && prefix.startsWith(name))
   if (mode === 'enforce' && !isReadable) throw error
 }

@@ -175,14 +175,14 @@ const contenderLines = (contenders: readonly Contender[]): ComponentChild =>
   contenders.map((contender) => html`<div><${Holder} contender=${contender} /></div>`)
 
 /** The list of locks has only the first waiters of each, but with more details. */
-function Queue({ path, lock: { waiting, waiters = [] } }: { path: string; lock: ListedLock }) {
+function Queue({ path, lock: { waiting, waiters } }: { path: string; lock: ListedLock }) {
   const { found, failure } = useFollowed((signal) => readJson<{ queue: Contender[] }>(path, { signal }), [waiting])
   const queue = (found?.queue ?? waiters).map((one) => waiters.find(({ token }) => token === one.token) ?? one)
   return html`<${Outdated} failure=${failure} />${contenderLines(queue.slice(0, SHOWN))}`
 }
 
 function LockRow({ lock, isForeign, isWanted }: { lock: ListedLock; isForeign: boolean; isWanted: boolean }) {
-  const { kind, name, name64, holder, account, heldMs, waiting, waiters = [], possiblyWaitsFor, remainingMs } = lock
+  const { kind, name, name64, holder, account, heldMs, waiting, waiters, possiblyWaitsFor, remainingMs } = lock
   const [isOpen, setOpen] = useState(false)
   const key: UiKey = keyOfDocument(name, name64)
   const path = `/v1/${kind}s/${encodeKey(key)}`
@@ -200,7 +200,7 @@ function LockRow({ lock, isForeign, isWanted }: { lock: ListedLock; isForeign: b
         <${Holder} contender=${{ ...holder, account }} />
         ${possiblyWaitsFor && html`<div class="hint">${chainText(possiblyWaitsFor)}</div>`}
       </td>
-      <td><span class="narrow hint">held at least </span>${heldMs === undefined ? 'unknown' : duration(heldMs)}</td>
+      <td><span class="narrow hint">held at least </span>${duration(heldMs)}</td>
       <td>
         ${
           waiting === 0

@@ -15,10 +15,8 @@ export const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'src/storage/state-db/disk/leveldb-engine.ts': 'LevelDB',
   'src/storage/state-db/disk/unmapped-files.ts': 'LevelDB',
   // Released nodes, which send no field. Comments mark the wording where it is written.
-  'src/cli/doctor/checks/slowness.ts': 'the detail of a slow connection',
   'src/cli/shared/output.ts': 'the errors about a JWT',
   'src/cli/shared/run-command.ts': 'the errors about a token',
-  'src/client/history/history.ts': 'the rejection of the parameter limit',
   'src/node/driver/snapshots.ts': 'the rejection of a second snapshot',
   'src/storage/state-db/disk/distrust-codec.ts': 'the stored reason of a distrust',
   // Any wording works.

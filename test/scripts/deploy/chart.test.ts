@@ -102,8 +102,8 @@ it('has the version of the package', () => {
   expect(readFileSync('scripts/deploy/restore-pod.yaml', 'utf8')).toContain(`image: quorate:${VERSION}\n`)
 })
 
-it('keeps the identity and the volumes of a cluster from the manifest of 0.4.0, with any replicas', (context) => {
-  const released = readFileSync('scripts/release/try-kubernetes/kubernetes-0.4.0.yaml', 'utf8')
+it('keeps the identity and the volumes of a cluster from the manifest of 0.13.0, with any replicas', (context) => {
+  const released = readFileSync('scripts/release/try-kubernetes/kubernetes-0.13.0.yaml', 'utf8')
   const { output } = template(context, '--set', 'replicas=5')
   for (const variable of ['QUORATE_INITIAL_CLUSTER', 'QUORATE_PEER_ADVERTISE', 'QUORATE_CLUSTER_TOKEN'])
     expect(valueOf(output, variable)).toBe(valueOf(released, variable))

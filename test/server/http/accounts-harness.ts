@@ -5,7 +5,7 @@ import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { buildCheckedApp } from './conformance.ts'
 
 export async function openAccounts(options = {}) {
-  const cluster = await MemoryCluster.started(1, { isNew: true, ...options })
+  const cluster = await MemoryCluster.started(1, options)
   const node = cluster.node('n1')
   const { server } = buildCheckedApp({
     node: node.unrestricted,

@@ -7,7 +7,7 @@ import { WALL_MS } from '../../../src/testing/memory-member.ts'
 import { buildCheckedApp } from './conformance.ts'
 import { schemaErrors } from '../../support/schema-errors.ts'
 
-async function openStore(options = { isNew: true }) {
+async function openStore(options = {}) {
   const cluster = await MemoryCluster.started(1, options)
   const { server } = buildCheckedApp({
     node: cluster.node('n1').unrestricted,

@@ -12,7 +12,6 @@ const NEVER = 2 ** 50
 
 async function openStore() {
   const cluster = await MemoryCluster.started(1, {
-    isNew: true,
     historyRetention: { ageMs: NEVER, revisions: 50, bytes: NEVER },
   })
   const { server } = buildCheckedApp({

@@ -6,7 +6,6 @@ import pino from 'pino'
 import { expect, it, onTestFinished } from 'vitest'
 import { loadConfig } from '../../../src/server/config/index.ts'
 import { startNode } from '../../../src/server/start-node.ts'
-import { minimalConfig } from '../../support/minimal-config.ts'
 import { RawConnection } from '../../support/raw-http.ts'
 
 async function start(flags: Record<string, string>, programs = (config) => config) {
@@ -50,7 +49,14 @@ it('accepts the origin of its advertised address behind a TLS-terminating proxy,
   expect(await status('127.0.0.1:8444', 'https://127.0.0.1:8444')).toBe(403)
 })
 
-it('starts with a configuration written for release 0.1.0', async () => {
-  const status = await start({}, minimalConfig)
+it('starts with only the required fields of a configuration', async () => {
+  const status = await start({}, ({ name, dataDir, listen, peerListen, peerAdvertise, initialCluster }) => ({
+    name,
+    dataDir,
+    listen,
+    peerListen,
+    peerAdvertise,
+    initialCluster,
+  }))
   expect(await status('localhost', 'http://localhost')).toBe(200)
 })

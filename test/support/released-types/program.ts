@@ -1,12 +1,9 @@
 // Derives a program from the declarations of a release. It compiles against `quorate` only if programs that were
-// written for the release still do. For each export of each entry point, it checks what a program can do with it:
+// written for the release still do. For each export of each entry point, it checks that today's type is assignable to
+// the released one, and has all its members. Types may gain members.
 //
-// - use: today's type is assignable to the released one, and has all its members.
-// - construct or implement: the released type is assignable to today's.
-// - subclass: the released members of a class can override today's.
-//
-// Nobody can construct or implement a class with private members, so such a class may gain members. Two copies of it
-// are never compatible, so the released declarations are rewritten to refer to today's class.
+// Two copies of a class with private members are never compatible, so the released declarations are rewritten to refer
+// to today's class.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { globSync } from 'tinyglobby'
@@ -73,8 +70,8 @@ function argumentsOf(declaration: Declaration): string {
   return count === 0 ? '' : `<${Array.from({ length: count }, () => 'any').join(', ')}>`
 }
 
-/** Declares `NAME$Instance`, `NAME$Constructor` and `NAME$Subclass` with the released members of a class. */
-function shapesOfClass({ declaration, isTypeOnly, entryPoint, name: publicName }: PublicExport): string {
+/** Declares `NAME$Instance` and `NAME$Constructor` with the released members of a class. */
+function shapesOfClass({ declaration, isTypeOnly }: PublicExport): string {
   const { name } = declaration
   const { head, members: all } = bodyOf(declaration)
   const parameters = typeParametersOf(declaration).text
@@ -92,9 +89,7 @@ function shapesOfClass({ declaration, isTypeOnly, entryPoint, name: publicName }
       return member.replace('constructor', 'new ').replace(/;\n$/, `: ${name}$Instance;\n`)
     return member.startsWith('    static ') ? member.replace('static ', '') : []
   })
-  return `${shape}export interface ${name}$Constructor {\n${withStrictMethods(statics, self)}}
-import { ${publicName} as ${name}$Today } from '${entryPoint}';
-export declare class ${name}$Subclass${parameters} extends ${name}$Today${argumentsOf(declaration)} {\n${visible.join('')}}\n`
+  return `${shape}export interface ${name}$Constructor {\n${withStrictMethods(statics, self)}}\n`
 }
 
 /** Refers to a released declaration from any file. */
@@ -122,12 +117,9 @@ function rewrite(declaration: Declaration, exported: PublicExport | undefined): 
 }
 
 /** Returns the checks of one export, as pairs of types of which the first must be assignable to the second. */
-function checksOf(
-  exported: PublicExport,
-  nominalNames: ReadonlySet<string>,
-): Record<string, readonly [string, string]> {
+function checksOf(exported: PublicExport): Record<string, readonly [string, string]> {
   const { declaration, entryPoint, name, isTypeOnly } = exported
-  const { kind, text } = declaration
+  const { kind } = declaration
   const [todayName, releasedName] = [`${aliasOf(entryPoint)}.${name}`, referenceTo(declaration)]
   if (kind === 'function' || kind === 'const') return { use: [`typeof ${todayName}`, `typeof ${releasedName}`] }
   const instantiate = [`typeof ${todayName}`, `${releasedName}$Constructor`] as const
@@ -135,14 +127,11 @@ function checksOf(
   if (name === 'default') return { instantiate }
   const args = argumentsOf(declaration)
   const today = todayName + args
-  if (OPEN_UNIONS.has(name)) return { construct: [`${releasedName}$Released`, today] }
+  if (OPEN_UNIONS.has(name)) return { members: [`${releasedName}$Released`, today] }
   const released = `${releasedName}${kind === 'class' ? '$Instance' : ''}${args}`
-  const aliased = kind === 'type' ? / = (\w+)(<.*>)?;\n$/.exec(text)?.[1] : undefined
-  const isConstructible = !isNominal(declaration) && !nominalNames.has(aliased ?? '')
   return {
     use: [today, released],
     members: [`Members<${released}>`, `Members<${today}>`],
-    ...(isConstructible && { construct: [released, today] }),
     ...(kind === 'class' && !isTypeOnly && { instantiate }),
   }
 }
@@ -151,17 +140,14 @@ const aliasOf = (entryPoint: string): string => entryPoint.replaceAll('/', '_')
 
 /**
  * Rewrites the declarations of the released package in `directory`, and returns the program. Each check is a line that
- * declares a type named after it, such as `construct$quorate_client$PutOptions`. The subclasses are in the rewritten
- * declarations, so compile the program without `skipLibCheck`.
+ * declares a type named after it, such as `use$quorate_client$PutOptions`.
  */
 export function deriveProgram(directory: string): string {
   const exports = publicExportsOf(directory)
-  const nominalNames = new Set<string>()
   for (const file of globSync('dist/**/*.d.ts', { cwd: directory, absolute: true })) {
     const statements = statementsOf(file).map((text) => {
       const declaration = declarationOf(file, text)
       if (declaration === undefined) return text
-      if (isNominal(declaration)) nominalNames.add(declaration.name)
       const isSame = (other: Declaration): boolean => other.file === file && other.name === declaration.name
       return rewrite(
         declaration,
@@ -176,7 +162,7 @@ export function deriveProgram(directory: string): string {
     (entryPoint) => `import * as ${aliasOf(entryPoint)} from '${entryPoint}'\n`,
   )
   const checks = exports.flatMap((exported) =>
-    Object.entries(checksOf(exported, nominalNames)).map(
+    Object.entries(checksOf(exported)).map(
       ([check, [from, to]]) =>
         `type ${check}$${aliasOf(exported.entryPoint)}$${exported.name} = Assignable<${from}, ${to}>\n`,
     ),

@@ -1,15 +1,10 @@
-// Follows "Rollbacks and clones" in docs/operations/backups.md on real nodes, and checks that an upgrade is neither.
+// Follows "Rollbacks and clones" in docs/operations/backups.md on real nodes.
 import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
-import { S3Backend } from '../../../src/backup/s3/s3-backend.ts'
-import { Archive } from '../../../src/backup/schedule/archive.ts'
-import { contentsOf } from '../../../src/cli/backup/archive-contents.ts'
-import { KEYS, MockS3, REGION } from '../../backup/schedule/mock-s3.ts'
 import { contentOf, temporaryDirectory } from '../../backup/schedule/test-source.ts'
 import { run } from '../../cli/data-harness.ts'
-import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
-import { isUpgradeTested, RELEASES, unpackRelease } from '../../support/releases.ts'
+import { RealCluster, until } from '../../support/real-cluster.ts'
 
 let cluster
 afterEach(() => cluster.close())
@@ -76,41 +71,3 @@ it('all nodes report the conflict, also after a restart, until they get a new de
   await run(['restore', fresh, '--data-dir', join(work, 'copy'), '--name=copy', '--copy'])
   expect(await contentOf(join(work, 'copy'))).toEqual({ owner: 'after' })
 }, 300_000)
-
-// The first release has no scheduled backups, and the saved packages lack the process that writes to directories.
-it.each(RELEASES.slice(1).filter(isUpgradeTested))('the backups of release %s are continued', async (release) => {
-  const [url, { endpoint }] = ['s3://backups', await MockS3.start()]
-  const archive = new Archive(new S3Backend({ url, region: REGION, endpoint, keys: KEYS }), undefined)
-  const flags = [
-    '--backup-to',
-    url,
-    '--backup-region',
-    REGION,
-    '--backup-endpoint',
-    endpoint,
-    '--backup-log-every',
-    '1s',
-  ]
-  const env = {
-    AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
-    AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
-    AWS_SESSION_TOKEN: KEYS.sessionToken,
-  }
-  const putAndArchive = async (value) => {
-    const revision = await put(value)
-    return until('the write is archived', async () => {
-      const [name] = await archive.clusters()
-      const contents = name && (await contentsOf(archive, { cluster: name, store: 'main' }))
-      return contents?.end?.revision >= revision && contents
-    })
-  }
-  cluster = await RealCluster.create({ nodes: 1, bin: await unpackRelease(release, temporaryDirectory()), flags })
-  const [node] = cluster.nodes
-  await node.start([], env).ready()
-  await putAndArchive('in the base backup')
-  const { bases } = await putAndArchive('in the log')
-  await stop()
-  node.bin = BIN
-  await node.start([], env).ready()
-  expect(await putAndArchive('upgraded')).toMatchObject({ bases })
-})

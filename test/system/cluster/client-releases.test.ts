@@ -1,15 +1,10 @@
-// The current client with a node of each release, and the client of each release with a current node.
-import { existsSync } from 'node:fs'
+// The current client with a node of the last release, and that release's client with a current node.
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
 import { directoryWith } from '../../mapreduce/temp-directory.ts'
 import { LOCAL, RealCluster } from '../../support/real-cluster.ts'
-import { isUpgradeTested, RELEASES, unpackRelease } from '../../support/releases.ts'
-
-const TESTED = RELEASES.filter(isUpgradeTested)
-/** The fixtures of earlier releases lack the client. */
-const WITH_CLIENT = TESTED.filter((release) => RELEASES.indexOf(release) >= RELEASES.indexOf('0.6.0'))
+import { LAST_RELEASE, unpackRelease } from '../../support/releases.ts'
 
 async function expectToWork(ClientClass, bin) {
   const cluster = await RealCluster.start({ bin, nodes: 1 })
@@ -28,12 +23,11 @@ async function expectToWork(ClientClass, bin) {
   expect((await client.get('shop/stock')).text()).toBe('9')
 }
 
-test.each(TESTED)('the client works with a node of %s', async (release) => {
-  await expectToWork(Client, await unpackRelease(release, directoryWith()))
+test(`the client works with a node of ${LAST_RELEASE}`, async () => {
+  await expectToWork(Client, await unpackRelease(LAST_RELEASE, directoryWith()))
 })
 
-test.each(WITH_CLIENT)('the client of %s works with a current node', async (release) => {
-  const dist = dirname(dirname(await unpackRelease(release, directoryWith())))
-  const file = ['bundle/client.js', 'client/index.js'].map((path) => join(dist, path)).find(existsSync)
-  await expectToWork((await import(file)).Client, LOCAL)
+test(`the client of ${LAST_RELEASE} works with a current node`, async () => {
+  const dist = dirname(dirname(await unpackRelease(LAST_RELEASE, directoryWith())))
+  await expectToWork((await import(join(dist, 'bundle/client.js'))).Client, LOCAL)
 })

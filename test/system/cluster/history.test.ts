@@ -2,7 +2,7 @@
 /* oxlint-disable unicorn/no-thenable -- transactions in JSON say `then` */
 import { Readable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { HISTORY_VERSION } from '../../../src/api/cluster-version.ts'
+import { SINCE } from '../../../src/api/replay-rules.ts'
 import { Client, op } from '../../../src/client/index.ts'
 import { run } from '../../cli/data-harness.ts'
 import { LOCAL, RealCluster, until } from '../../support/real-cluster.ts'
@@ -12,7 +12,7 @@ let ada: Client
 beforeAll(async () => {
   cluster = await RealCluster.start({ nodes: 1, bin: LOCAL })
   ada = clientOf({ name: 'ada@laptop' })
-  await until('the cluster keeps names', async () => (await ada.cluster()).clusterVersion >= HISTORY_VERSION)
+  await until('the cluster keeps names', async () => (await ada.cluster()).clusterVersion >= SINCE.history)
 })
 afterAll(async () => {
   await ada.close()

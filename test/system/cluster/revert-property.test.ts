@@ -1,6 +1,6 @@
 // After reverting a prefix to a point in time, every reader sees what it saw then, or the revert fails before writing.
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { HISTORY_VERSION } from '../../../src/api/cluster-version.ts'
+import { SINCE } from '../../../src/api/replay-rules.ts'
 import { Client, op } from '../../../src/client/index.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { run } from '../../cli/data-harness.ts'
@@ -15,7 +15,7 @@ beforeAll(async () => {
   cluster = await RealCluster.start({ nodes: 1, bin: LOCAL })
   url = cluster.nodes[0].url
   client = new Client({ endpoints: url, timeoutMs: 60_000 })
-  await until('history is recorded', async () => (await client.cluster()).clusterVersion >= HISTORY_VERSION)
+  await until('history is recorded', async () => (await client.cluster()).clusterVersion >= SINCE.history)
 })
 afterAll(async () => {
   await client.close()

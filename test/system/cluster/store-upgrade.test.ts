@@ -1,4 +1,4 @@
-// Tests the upgrade of a cluster with stores from each release that has them, and the stores in its directories.
+// Tests the upgrade of a cluster with stores from the last release, and the stores in each release's directories.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { BIN } from '../../support/real-cluster.ts'
 import {
   RELEASES,
   contentOf,
-  isUpgradeTested,
+  LAST_RELEASE,
   run,
   savedContent,
   unpackData,
@@ -17,7 +17,6 @@ import {
 import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
 
 const RELEASES_WITH_STORES = RELEASES.slice(RELEASES.indexOf('0.4.0'))
-const UPGRADED = RELEASES_WITH_STORES.filter(isUpgradeTested)
 
 let folder: string
 let cluster: StoreCluster
@@ -40,8 +39,8 @@ async function replace(names: readonly string[], bin: string): Promise<void> {
 const versionOf = async (store): Promise<number> =>
   (await callWhenAvailable('GET', `${cluster.url(store, 'n1')}/v1/cluster`)).json.clusterVersion
 
-it.each(UPGRADED)('stores of %s keep their version, can roll back, and follow main', async (release) => {
-  const oldBin = await unpackRelease(release, await mkdtemp(join(folder, 'package-')))
+it('stores keep their version, can roll back, and follow main', async () => {
+  const oldBin = await unpackRelease(LAST_RELEASE, await mkdtemp(join(folder, 'package-')))
   cluster = await StoreCluster.start({ bin: oldBin })
   const orders = await cluster.createStore('orders')
   const single = await cluster.createStore('single', { on: ['n1'] })

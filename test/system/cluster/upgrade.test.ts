@@ -1,43 +1,22 @@
-// Tests upgrades from release 0.1.0: a mixed cluster, rollback, and finishing the upgrade.
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+// Tests a rolling upgrade from the last release, its rollback, and the data directories of every release.
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
+import { afterEach, describe, expect, it } from 'vitest'
+import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
+import { Client } from '../../../src/client/index.ts'
+import { directoryWith } from '../../mapreduce/temp-directory.ts'
 import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
-import { contentOf, isUpgradeTested, run, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import { LAST_RELEASE, RELEASES, contentOf, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import { callWhenAvailable } from '../../support/store-cluster.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
-const RELEASE = '0.1.0'
-const UPGRADED = [RELEASE].filter(isUpgradeTested)
-
-let folder
-let oldBin
 let cluster
-beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'quorate-upgrade-'))
-  oldBin = await unpackRelease(RELEASE, folder)
-  for (const name of ['earlier', 'later']) await writeFile(join(folder, name), `the ${name} secret of all nodes\n`)
-})
 afterEach(() => cluster.close())
-afterAll(() => rm(folder, { recursive: true, force: true }))
 
-async function replace(node, bin, flags = []) {
+async function replace(node, bin) {
   expect(await node.stop('SIGTERM')).toBe(0)
   node.bin = bin
-  await node.start(flags).ready()
+  await node.start().ready()
 }
-
-const secret = (name) => ['--peer-secret-file', join(folder, name)]
-const secretAlso = (name) => ['--peer-secret-also', join(folder, name)]
-
-/** Checks that either all or none of the node's latest peer connections are encrypted. */
-const encrypts = (node, isExpected) =>
-  until(`${node.name} ${isExpected ? 'encrypts' : 'speaks in plain text'}`, () => {
-    const lines = node.output.split('\n').filter((line) => line.includes('"msg":"connected to ') && line.endsWith('}'))
-    const latest = new Map(lines.map((line) => JSON.parse(line)).map(({ peer, encrypted }) => [peer, encrypted]))
-    return latest.size === 2 && [...latest.values()].every((isEncrypted) => isEncrypted === isExpected)
-  })
 
 const lead = (node) =>
   until(`${node.name} leads`, async () => {
@@ -45,139 +24,96 @@ const lead = (node) =>
     return (await cluster.leader()) === node
   })
 
-/** Keeps the node down until the leader has compacted its log, which forces a snapshot. */
-async function returnsByState(node, leader) {
-  // Returns the number of the node's current state, which changes with each snapshot.
-  const state = async () => /"state":\d+/.exec(await readFile(join(node.dataDir, 'groups', '0', 'pointer'), 'utf8'))[0]
-  const value = Buffer.alloc(256 * 1024, 'x')
-  await lead(leader)
-  const before = await state()
-  // The leader compacts its log only once its state is on disk, which may be after the writes.
-  for (let absences = 0; absences < 5 && (await state()) === before; absences++) {
-    await node.stop('SIGKILL')
-    for (let at = 0; at < 60; at++) expect((await leader.http('PUT', '/v1/kv/big', value)).status).toBeLessThan(300)
-    await node.start().ready()
-  }
-  expect(await state()).not.toBe(before)
+const versionOf = async (node) => (await callWhenAvailable('GET', `${node.url}/v1/cluster`)).json.clusterVersion
+const finish = (node) => callWhenAvailable('POST', `${node.url}/v1/cluster/version`, { body: {} })
+
+const lastRelease = () => unpackRelease(LAST_RELEASE, directoryWith())
+const open = async (release, name, options = {}) => {
+  const saved = await unpackData(release, name, join(directoryWith(), name))
+  return RealCluster.create({ ...saved, ...options, flags: [...saved.flags, ...(options.flags ?? [])] })
 }
 
-const append = (node) => node.http('POST', '/v1/kv/appended?append', 'x')
-const finish = (node, order = {}) => node.http('POST', '/v1/cluster/version', JSON.stringify(order))
-const clusterStatus = async (node) => JSON.parse((await node.http('GET', '/v1/cluster')).text)
-
-/** Returns the error that a request fails with. */
-const problem = async (response) => JSON.parse((await response).text)
-const PENDING = { status: 409, code: 'UPGRADE_PENDING' }
-const conflict = (detail) => ({ status: 409, code: 'CONFLICT', detail: expect.stringContaining(detail) })
-
-const SMALL_LOG = ['--log-segment-size', '4MiB', '--log-retain-size', '4MiB', '--log-retain-entries', '500']
-
-it.each(UPGRADED)('members of %s and this release serve together, rotate their secret, and roll back', async () => {
-  cluster = await RealCluster.start({ bin: oldBin, flags: [...SMALL_LOG, ...secret('earlier')] })
-  const [n1, n2, n3] = cluster.nodes
-  const load = new WriteLoad(cluster.urls, 2, 10)
-
-  await replace(n1, BIN)
-  await encrypts(n1, false)
-  await returnsByState(n3, n1)
-  expect(await problem(append(n1))).toMatchObject(PENDING)
-  expect(await problem(finish(n1))).toMatchObject(
-    conflict(`n2 runs release ${RELEASE}: upgrade it; n3 runs release ${RELEASE}: upgrade it`),
-  )
-
-  await returnsByState(n1, n2)
-  expect(await clusterStatus(n1)).toMatchObject({
-    clusterVersion: 1,
-    members: [{ supports: CLUSTER_VERSION_MAX }, { supports: 1, version: RELEASE }, { supports: 1, version: RELEASE }],
-  })
-  expect(await problem(append(n1))).toMatchObject(PENDING)
-  expect(await problem(finish(n1))).toMatchObject(conflict(`n2 runs release ${RELEASE}: upgrade it`))
-
-  await replace(n2, BIN)
-  await replace(n3, BIN)
-  expect(await problem(append(n3))).toMatchObject(PENDING)
-  for (const node of cluster.nodes) await encrypts(node, true)
-
-  for (const node of cluster.nodes) await replace(node, BIN, [...secret('later'), ...secretAlso('earlier')])
-  for (const node of [n2, n3, n1]) await replace(node, oldBin, secret('later'))
-
+async function expectIntact(load) {
   await load.stop()
   await cluster.converged()
   for (const node of cluster.nodes) expect(await load.contradictions([node.url])).toEqual([])
   expect([load.refusedCount, load.unknownCount]).toEqual([0, 0])
-})
-
-it('a member that died before the upgrade is excluded, and replaced when the upgrade is finished', async () => {
-  cluster = await RealCluster.start({ bin: oldBin, flags: secret('earlier') })
-  const [n1, n2, n3] = cluster.nodes
-  const load = new WriteLoad(cluster.urls, 2, 10)
-  await n3.stop('SIGKILL')
-  await rm(n3.dataDir, { recursive: true })
-  for (const node of [n1, n2]) await replace(node, BIN)
-  const order = () => n1.http('POST', '/v1/members/n3/replace')
-  expect(await problem(order())).toMatchObject(PENDING)
-
-  expect(await finish(n1, { without: ['n3'] })).toMatchObject({ status: 200 })
-  await until('the order is taken', async () => (await order()).status === 200)
-  n3.bin = BIN
-  await n3.start().ready()
-  for (const node of cluster.nodes) await encrypts(node, true)
-
-  await load.stop()
-  expect(await load.contradictions([n3.url])).toEqual([])
-  // The lost member leaves with the second of the two steps of the change.
-  const members = await until('three members are left', async () => {
-    const status = await clusterStatus(n1)
-    return status.members.length === 3 && status.members
-  })
-  expect(members).toMatchObject(['n1', 'n2', 'n3'].map((name) => ({ name, kind: 'voter', reachable: true })))
-})
-
-async function open(name) {
-  const options = await unpackData(RELEASE, name, join(folder, name))
-  return RealCluster.create({ ...options, flags: [...options.flags, ...SMALL_LOG] })
 }
 
-describe('directories of the older release', () => {
-  it('open intact after kill -9', async () => {
-    cluster = await open('one-killed')
-    await cluster.whole()
-    expect(await contentOf(cluster.nodes[0])).toEqual(await savedContent(RELEASE, 'one-killed'))
+describe(`release ${LAST_RELEASE}`, () => {
+  it('serves together with this release, and can return', async () => {
+    const oldBin = await lastRelease()
+    cluster = await RealCluster.start({ bin: oldBin })
+    const [n1, n2, n3] = cluster.nodes
+    const load = new WriteLoad(cluster.urls, 2, 10)
+
+    await replace(n1, BIN)
+    for (const leader of [n2, n1]) {
+      await lead(leader)
+      const before = load.acknowledgedCount
+      await until(`writes succeed under ${leader.name}`, () => load.acknowledgedCount > before + 20)
+    }
+    for (const node of [n2, n3]) await replace(node, BIN)
+    expect((await finish(n1)).json).toEqual({ clusterVersion: CLUSTER_VERSION_MAX })
+    for (const node of cluster.nodes) await replace(node, oldBin)
+    await expectIntact(load)
   })
 
-  it('are rejected by the older release once the upgrade is finished', async () => {
-    cluster = await open('three-stopped')
+  it('serves waiters with a long TTL before, during and after the upgrade', async () => {
+    cluster = await RealCluster.start({ bin: await lastRelease(), nodes: 1 })
+    await using client = new Client({ endpoints: cluster.urls, timeoutMs: 30_000 })
+    const options = { ttlMs: 600_000, onProblem: () => {} }
+    const acquire = () => Promise.all([client.lock('l', options), client.semaphore('s', 1).acquire(options)])
+    const queued = async () => (await client.lockInfo('l')).queue.length + (await client.count('s/')) - 1
+    let held = await acquire()
+    for (const step of [async () => {}, () => replace(cluster.nodes[0], BIN), async () => {}]) {
+      const waiting = acquire()
+      await until('both waiters are queued', async () => (await queued()) === 2)
+      await step()
+      for (const one of held) await one.release()
+      held = await waiting
+    }
+    expect([await queued(), held[0].token]).toEqual([0, 4])
+  })
+
+  it.each(['leader', 'follower'])('leaves version 1 when an upgraded %s joins, with a member down', async (role) => {
+    const oldBin = await lastRelease()
+    const secret = join(directoryWith({ secret: 'a3f1c9e07b5d42869d1e6c0b7f83a5e2\n' }), 'secret')
+    cluster = await open('0.1.0', 'three-stopped', { bin: oldBin, flags: ['--peer-secret-file', secret] })
     const [n1, n2, n3] = cluster.nodes
-    await Promise.all([n1, n2].map((node) => node.start().ready()))
-    const saved = await savedContent(RELEASE, 'three-stopped')
-    for (const node of [n1, n2]) expect(await contentOf(node)).toEqual(saved)
+    await cluster.whole()
+    const load = new WriteLoad(cluster.urls, 2, 10)
+    await until('the load runs', () => load.acknowledgedCount > 20)
+    await lead(n2)
+    expect(await versionOf(n2)).toBe(1)
 
-    expect(await problem(finish(n1))).toMatchObject(
-      conflict('n3 cannot be reached: start it with the new release, or finish without it (--without n3)'),
-    )
-    const { stdout } = await run(process.execPath, [BIN, 'upgrade', 'finish', '--without', 'n3', '--endpoints', n1.url])
-    expect(stdout).toContain(`version ${CLUSTER_VERSION_MAX}`)
-    expect((await append(n2)).status).toBe(201)
+    await n1.stop('SIGTERM')
+    await n3.stop('SIGTERM')
+    n1.bin = BIN
+    // The node with the short election timeout leads.
+    if (role === 'leader') await n2.stop('SIGTERM').then(() => n2.start(['--election-timeout-ms', '5000']))
+    await n1.start(role === 'leader' ? [] : ['--election-timeout-ms', '5000']).ready()
+    expect(await versionOf(n1)).toBe(CLUSTER_VERSION_MIN)
+    expect((await n1.http('PUT', '/v1/kv/noted?note=why', 'x')).status).toBe(201)
 
-    // Its directory predates the end of the upgrade.
-    n3.bin = oldBin
-    n3.start()
-    await until('the others refuse n3', () => n3.output.includes('upgrade n3'))
-    // That release connects to its peers before it opens its HTTP port.
-    const readiness = await until('n3 responds', () => n3.http('GET', '/readyz').catch(() => undefined))
-    expect(readiness).toMatchObject({ status: 503 })
-    await n3.stop()
-    n3.bin = BIN
-    await returnsByState(n3, n1)
-    expect((await n3.http('GET', '/v1/kv/appended')).text).toBe('x')
+    await n3.start().ready()
+    await replace(n1, oldBin)
+    await load.stop()
+    await cluster.converged()
+    for (const node of cluster.nodes) expect(await load.contradictions([node.url])).toEqual([])
+  })
+})
 
-    for (const node of [n1, n3]) {
-      await node.stop('SIGTERM')
-      node.bin = oldBin
-      expect(await node.start().exit()).toBe(1)
-      expect(node.output).toMatch(/was written by a newer release/)
-      node.bin = BIN
-      await node.start().ready()
+describe.each(RELEASES)('the directories of release %s', (release) => {
+  it.each(['one-killed', 'three-stopped'])('%s open intact', async (name) => {
+    cluster = await open(release, name)
+    const saved = await savedContent(release, name)
+    for (const bin of release === LAST_RELEASE ? [BIN, await lastRelease()] : [BIN]) {
+      for (const node of cluster.nodes) node.bin = bin
+      await cluster.whole()
+      expect(await versionOf(cluster.nodes[0])).toBe(CLUSTER_VERSION_MIN)
+      for (const node of cluster.nodes) expect(await contentOf(node, saved)).toEqual(saved)
+      await Promise.all(cluster.nodes.map((node) => node.stop('SIGTERM')))
     }
   })
 })

@@ -50,7 +50,6 @@ export class World {
   static async start(scenario: Scenario, prng: Prng, trace: Trace): Promise<World> {
     const cluster = await MemoryCluster.started(scenario.size, {
       seed: prng.uint32(),
-      isNew: true,
       logRetention: { retainBytes: 1e9, retainEntries: scenario.isLossy ? 30 : 1e9 },
       settingsOf: () => ({ heartbeatMs: 1_000, electionTimeoutMs: 4_000 }),
     })

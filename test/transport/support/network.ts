@@ -1,5 +1,6 @@
 // Loopback transports for tests. Each node is reached through an in-process proxy, whose port is known before the node
 // starts and which can cut, hold and count traffic. The handlers record all calls.
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { randomBytes } from 'node:crypto'
 import type {
   Clock,
@@ -24,7 +25,8 @@ export const helloOf = (number: number, extra: Partial<PeerHello> = {}): PeerHel
   boot: 1_000 + number,
   incarnation: String(number).padStart(32, '0'),
   url: `http://127.0.0.1:77${number}0`,
-  version: '0.1.0',
+  version: '0.14.0',
+  clusterVersionMax: CLUSTER_VERSION_MAX,
   ...extra,
 })
 
@@ -86,7 +88,6 @@ export class RecordingHandlers implements PeerHandlers {
   /** One element per report that a peer's process has exited. */
   readonly gone: NodeId[] = []
   admit: PeerHandlers['admit'] = () => undefined
-  mustEncrypt: PeerHandlers['mustEncrypt'] = () => false
   onForward: PeerHandlers['onForward'] = (_from, number, _commands, answer) =>
     answer({ kind: 'proposed', id: { term: 1, index: number } })
   onControl: PeerHandlers['onControl'] = async (_from, kind, body) => ({ kind, body })
@@ -125,12 +126,10 @@ export interface TestNode {
 export type NodeOptions = Partial<Omit<TcpTransportOptions, 'self'>> & {
   readonly self?: Partial<PeerHello>
   readonly handlers?: RecordingHandlers
-  /** The transport of another release. */
-  readonly make?: (options: TcpTransportOptions) => TcpTransport
 }
 
 /** Options for nodes that encrypt their connections, as all nodes with a secret do. */
-export const ENCRYPTED: NodeOptions = { secrets: ['a secret of all members'], self: { clusterVersionMax: 4 } }
+export const ENCRYPTED: NodeOptions = { secrets: ['a secret of all members'] }
 
 /** Nodes numbered from 1 that reach each other through their proxies. */
 export class TestCluster {
@@ -158,16 +157,10 @@ export class TestCluster {
   }
 
   async start(number: number, options: NodeOptions = {}): Promise<TestNode> {
-    const {
-      self,
-      handlers = new RecordingHandlers(),
-      limits,
-      make = (all) => new TcpTransport(all),
-      ...rest
-    } = { ...this.#defaults, ...options }
+    const { self, handlers = new RecordingHandlers(), limits, ...rest } = { ...this.#defaults, ...options }
     const proxy = this.#proxies[number - 1]!
     const logger = new RecordingLogger()
-    const transport = make({
+    const transport = new TcpTransport({
       clusterId: CLUSTER,
       self: helloOf(number, { ...this.#defaults.self, ...self }),
       listen: { host: '127.0.0.1', port: 0 },

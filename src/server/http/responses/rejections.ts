@@ -36,5 +36,5 @@ export function sendPreconditionFailed(
   responder.problem(reply, failure, revision, extra)
 }
 
-export const describeKeyRevision = (currentRevision: number): string =>
+const describeKeyRevision = (currentRevision: number): string =>
   currentRevision === 0 ? 'The key does not exist.' : `The current revision of the key is ${currentRevision}.`

@@ -1,7 +1,7 @@
 // Converts a distrust to and from its stored form, in the pointer file and in the label of a state.
 //
-// The files have no field for the kind. Release 0.8.0 reads them after a rollback, and derives the kind from the
-// reason. The sentences below are therefore part of the format, and no other code may interpret a reason.
+// The files have no field for the kind, so it is derived from the reason. The sentences below are therefore part of the
+// format, and no other code may interpret a reason.
 import type { Distrust } from '../../../node/ports.ts'
 import type { FileSystem } from '../../file-system.ts'
 import { readSmallFile, replaceSmallFile } from '../../small-file.ts'

@@ -17,8 +17,8 @@ export interface StatePointer {
   /** Set if the state was installed from a snapshot and the log has no marker for it yet. */
   readonly pendingMarker: SnapshotMeta | undefined
   /**
-   * The index of the snapshot that this state started from, or 0 if this node applied every entry itself. Release 0.1.0
-   * does not write it.
+   * The index of the snapshot that this state started from, or 0 if this node applied every entry itself. Files of
+   * release 0.1.0 lack it.
    */
   readonly receivedIndex: LogIndex
   /** True if the state is empty and the node is waiting for a snapshot from the leader. */
@@ -79,7 +79,6 @@ export class PointerFile {
   }
 }
 
-/** Release 0.1.0 ignores the fields after `pendingMarker`. */
 function print({ state, pendingMarker, ...rest }: StatePointer): string {
   const distrusted = rest.distrusted && encodeDistrust(rest.distrusted)
   const line = JSON.stringify({

@@ -1,10 +1,6 @@
 // Encodes the state's metadata: the applied metadata, digest checkpoints and node-local metadata.
-import {
-  ADVANCE_VERSION,
-  CLUSTER_VERSION_MAX,
-  HISTORY_VERSION,
-  RETAINED_DELETIONS_VERSION,
-} from '../../../api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX } from '../../../api/cluster-version.ts'
+import { SINCE } from '../../../api/replay-rules.ts'
 import { ByteReader, type ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import { int32, latin1, listOf, struct, varint } from '../../../lib/encodings.ts'
@@ -50,16 +46,16 @@ const NO_ADVANCE: RevisionAdvance = { floor: 0, gaps: [] }
 
 export function writeMeta(writer: ByteWriter, meta: KvMeta): void {
   BASE.write(writer, meta)
-  if (meta.clusterVersion >= HISTORY_VERSION) MARKS.write(writer, meta.retained)
-  if (meta.clusterVersion >= RETAINED_DELETIONS_VERSION) DELETIONS.write(writer, meta.retained.deletions ?? [])
-  if (meta.clusterVersion >= ADVANCE_VERSION) ADVANCE.write(writer, meta.advance ?? NO_ADVANCE)
+  if (meta.clusterVersion >= SINCE.history) MARKS.write(writer, meta.retained)
+  if (meta.clusterVersion >= SINCE.retainedDeletions) DELETIONS.write(writer, meta.retained.deletions ?? [])
+  if (meta.clusterVersion >= SINCE.advanceRevision) ADVANCE.write(writer, meta.advance ?? NO_ADVANCE)
 }
 
 export function readMeta(reader: ByteReader): KvMeta {
   const base = BASE.read(reader)
-  const marks = base.clusterVersion >= HISTORY_VERSION ? MARKS.read(reader) : marksWithoutVersions(base.compactRevision)
-  const deletions = base.clusterVersion >= RETAINED_DELETIONS_VERSION ? DELETIONS.read(reader) : []
-  const advance = base.clusterVersion >= ADVANCE_VERSION ? ADVANCE.read(reader) : NO_ADVANCE
+  const marks = base.clusterVersion >= SINCE.history ? MARKS.read(reader) : marksWithoutVersions(base.compactRevision)
+  const deletions = base.clusterVersion >= SINCE.retainedDeletions ? DELETIONS.read(reader) : []
+  const advance = base.clusterVersion >= SINCE.advanceRevision ? ADVANCE.read(reader) : NO_ADVANCE
   return {
     ...base,
     retained: deletions.length === 0 ? marks : { ...marks, deletions },

@@ -1,25 +1,43 @@
 # Three nodes on Kubernetes. Set the image and the secret, then: kubectl apply -f kubernetes.yaml
-# docs/containers.md explains how to grow, shrink and repair the cluster.
+# A running cluster must keep its secret. For a new one, use: openssl rand -hex 32
+# If it has more than three pods, set replicas to their number first. Otherwise it can lose its quorum.
+# docs/operations/kubernetes.md explains how to grow, shrink and repair the cluster.
+# This file is rendered from the Helm chart by scripts/deploy/render.sh.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: quorate
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: quorate
+---
 apiVersion: v1
 kind: Secret
 metadata:
   name: quorate
+  annotations:
+    # The volumes outlive an uninstallation, so the secrets that belong to them must too.
+    helm.sh/resource-policy: keep
+# A change would go unnoticed until pods restart and reject their peers.
+immutable: true
 stringData:
-  # openssl rand -hex 32
-  peer-secret: ''
+  peer-secret: '' # The trial generates one.
 ---
-# For clients: http://quorate:7700
+# For clients.
 apiVersion: v1
 kind: Service
 metadata:
   name: quorate
 spec:
+  type: ClusterIP
   selector:
     app: quorate
   ports:
     - name: http
       port: 7700
-    # The first three stores (quorate store create). Add a port for each further store.
     - name: store-1
       port: 7800
     - name: store-2
@@ -41,16 +59,6 @@ spec:
     - name: peers
       port: 7701
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: quorate
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app: quorate
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -60,9 +68,9 @@ spec:
   serviceName: quorate-nodes
   # A new cluster forms only when all initial members are up.
   podManagementPolicy: Parallel
-  # A removed node gets an empty volume when it is added again, and joins as a new member.
+  # Lowering replicas by mistake, or to zero, must not delete data.
   persistentVolumeClaimRetentionPolicy:
-    whenScaled: Delete
+    whenScaled: Retain
     whenDeleted: Retain
   selector:
     matchLabels:
@@ -72,11 +80,19 @@ spec:
       labels:
         app: quorate
     spec:
-      terminationGracePeriodSeconds: 15
+      # The shutdown delay, and 15 seconds for the shutdown itself.
+      terminationGracePeriodSeconds: 20
       # Otherwise Kubernetes would set variables such as QUORATE_PORT, which look like settings.
       enableServiceLinks: false
+      automountServiceAccountToken: false
       securityContext:
         fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -84,14 +100,36 @@ spec:
           labelSelector:
             matchLabels:
               app: quorate
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app: quorate
       containers:
         - name: quorate
-          image: quorate:0.2.0
+          image: quorate:0.13.0
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          resources:
+            limits:
+              memory: 3Gi
+            requests:
+              cpu: 250m
+              memory: 768Mi
           env:
             - name: QUORATE_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
             # The initial members. Do not change this list when the cluster grows or shrinks.
             - name: QUORATE_INITIAL_CLUSTER
               value: quorate-0=quorate-0.quorate-nodes:7701,quorate-1=quorate-1.quorate-nodes:7701,quorate-2=quorate-2.quorate-nodes:7701
@@ -101,37 +139,51 @@ spec:
             - name: QUORATE_PEER_ADVERTISE
               value: $(QUORATE_NAME).quorate-nodes:7701
             - name: QUORATE_ADVERTISE
-              value: http://$(QUORATE_NAME).quorate-nodes:7700
+              value: http://$(QUORATE_NAME).quorate-nodes.$(POD_NAMESPACE).svc:7700
             # A node that loses its volume rejoins as a new member.
             - name: QUORATE_WHEN_LOST
               value: rejoin
+            # A terminating pod keeps serving until it has been removed from the Service.
+            - name: QUORATE_SHUTDOWN_DELAY
+              value: 5s
             - name: QUORATE_PEER_SECRET
               valueFrom:
                 secretKeyRef:
                   name: quorate
                   key: peer-secret
           ports:
-            - containerPort: 7700
-            - containerPort: 7701
+            - name: http
+              containerPort: 7700
+            - name: peers
+              containerPort: 7701
           # A joining node opens its HTTP port only after it has found the cluster.
           startupProbe:
             httpGet:
               path: /livez
               port: 7700
             periodSeconds: 5
+            timeoutSeconds: 5
             failureThreshold: 120
           livenessProbe:
             httpGet:
               path: /livez
               port: 7700
+            timeoutSeconds: 5
+          # Also waits for the pod's stores after a start, so that the next pod is not replaced too early.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?stores
               port: 7700
             periodSeconds: 5
+            timeoutSeconds: 5
           volumeMounts:
             - name: data
               mountPath: /data
+            - name: tmp
+              mountPath: /tmp
+      volumes:
+        - name: tmp
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: data
