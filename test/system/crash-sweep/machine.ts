@@ -1,5 +1,6 @@
 // One member on simulated hardware. It runs the production node, log, state and small files on a disk that can lose
 // power at any operation, and then restarts from whatever the disk kept.
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
@@ -139,7 +140,8 @@ export class Machine {
     const amnesia = await openAmnesiaFlag(this.#disk, '/group/amnesia')
     const starts = await openStarts(this.#disk, '/group/starts', (bytes) => randomBytes(prng, bytes))
     const { id, name } = self
-    const hello = { id, name, boot, incarnation: registry.own, url: '', version: '0.0.0', start: starts.own }
+    const release = { version: '0.0.0', clusterVersionMax: CLUSTER_VERSION_MAX, foundedVersion: CLUSTER_VERSION_MAX }
+    const hello = { id, name, boot, incarnation: registry.own, url: '', start: starts.own, ...release }
     const transport = network.transport(hello)
     const notes = new ConcurrencyLimiter(1)
     const node = await openSimulatedNode(
@@ -149,6 +151,7 @@ export class Machine {
         boot,
         electionTimeoutMs: 200,
         logRetention: RETENTION,
+        upgrade: { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX },
       },
       {
         clock,

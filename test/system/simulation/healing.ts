@@ -45,9 +45,8 @@ function missing({ configurations }: SimulatedCluster, core: readonly Member[]):
 
 /** Cuts off all members but the core and those that were removed: these must do no harm. */
 export function healOnly(cluster: SimulatedCluster, core: readonly Member[], prng: Prng): void {
-  const { world, links, members, everybody, observer, swarm } = cluster
+  const { world, links, everybody, observer, swarm } = cluster
   world.note('heal', core.map(({ name }) => name).join(' '))
-  for (const member of members) if (member.hasOldRelease) member.changeRelease(prng.between(20, 200))
   links.isQuiet = true
   links.mendAll()
   const seedAddresses = core.map(({ info }) => info.peer)

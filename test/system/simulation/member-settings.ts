@@ -46,12 +46,12 @@ export function openStates(
 
 type Identity = Pick<NodeOptions, 'self' | 'members' | 'joined' | 'seedAddresses' | 'boot' | 'pid'>
 
-/** Every other member keeps more of its log. `foundedVersion`: undefined for the older release. */
+/** Every other member keeps more of its log. */
 export function nodeOptions(
   { node, upgrade, members, leaderRanks }: Swarm,
   index: number,
   identity: Identity,
-  foundedVersion: number | undefined,
+  foundedVersion: number,
 ): NodeOptions {
   const { heartbeatMs, electionTimeoutMs, retainBytes, retainEntries, retainFactor, historyRevisions } = node
   const { appendBytesMax, inflightMessagesMax, watcherLagBytesMax, watchWindowRevisionsMax } = node
@@ -71,6 +71,6 @@ export function nodeOptions(
     logRetention: { retainBytes: factor * retainBytes, retainEntries: factor * retainEntries },
     historyRetention: { ageMs: 3_600_000, revisions: historyRevisions, bytes: 1e9 },
     spaceReserveBytes: 1_000_000,
-    ...(foundedVersion === undefined ? {} : { upgrade: { mode: upgrade.mode, foundedVersion } }),
+    upgrade: { mode: upgrade.mode, foundedVersion },
   }
 }

@@ -1,7 +1,8 @@
 // One member of the simulated cluster across restarts: the production node on a simulated disk. It can be started,
 // killed, powered off, paused and wiped. The observer sees all of its actions, and it may stop itself only because of
 // an injected fault.
-import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
+import type { GroupTag } from '../../../src/api/log-entries.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { MemberInfo, PeerHello } from '../../../src/node/ports.ts'
 import type { QuorateNode } from '../../../src/node/quorate-node.ts'
@@ -21,7 +22,7 @@ import { nodeOptions, openStates } from './member-settings.ts'
 import type { Network } from './network.ts'
 import { notedLogger, observedLog, observedStates, observedTimeStore, type Watch } from './observed-ports.ts'
 import type { Observer } from './observer.ts'
-import { olderHello } from './older-release.ts'
+import { actAsPreviousRelease, PREVIOUS_VERSION_MAX } from './previous-release.ts'
 import type { SimulatedTransport } from './simulated-transport.ts'
 import type { Situations } from './situations.ts'
 import { NEVER, type Swarm } from './swarm.ts'
@@ -67,8 +68,8 @@ export class Member {
    * It runs on a copy of the directory of another process, which has started later: it must be refused by the others.
    */
   isOutdated = false
-  /** Its next process is of the older release. */
-  hasOldRelease: boolean
+  /** It runs release 0.13.0. */
+  isPrevious: boolean
   /** It applies no entry before this time. */
   applyHangsUntilMs = 0
   /** How long each entry takes to apply. */
@@ -90,9 +91,10 @@ export class Member {
     this.info = info
     this.seedAddresses = parts.founders.filter((founder) => founder !== info).map(({ peer }) => peer)
     const { world, situations, swarm } = parts
-    this.hasOldRelease = this.isFounder && swarm.upgrade.isOldAtFirst[index] === true
-    const isFoundedNew = swarm.upgrade.isFoundedNew && !this.hasOldRelease
-    this.#foundedVersion = isFoundedNew || !this.isFounder ? CLUSTER_VERSION_MAX : 1
+    const { fromVersion } = swarm.upgrade
+    const isOld = fromVersion !== undefined && parts.observer.oracle.versions.version < CLUSTER_VERSION_MIN
+    this.isPrevious = isOld
+    this.#foundedVersion = isOld ? fromVersion : CLUSTER_VERSION_MAX
     const slow = swarm.slowness?.machines[index]
     this.applyMs = slow?.applyMs ?? 0
     this.disk = new Disk({ world, situations, slow, settings: swarm.disk, prng: parts.prng.fork(`disk ${index}`) })
@@ -142,10 +144,9 @@ export class Member {
   }
 
   async #open(host: Host): Promise<void> {
-    const { prng, swarm } = this.#parts
+    const { prng, swarm, situations } = this.#parts
     const { files } = this.disk
     const boot = prng.uint32()
-    const isOldRelease = this.hasOldRelease
     const logger = notedLogger(this.#watch(host))
     const registry = await openIncarnations(files, '/incarnations')
     const founders = this.isFounder ? this.#parts.founders : []
@@ -167,9 +168,9 @@ export class Member {
     this.#isTruncating = false
     const amnesia = await openAmnesiaFlag(files, '/0/amnesia')
     const timeStore = observedTimeStore(this.#watch(host), await openTimeFile(files, '/0/time', logger))
-    const starts = isOldRelease ? undefined : await openStarts(files, '/starts', (bytes) => randomBytes(prng, bytes))
+    const starts = await openStarts(files, '/starts', (bytes) => randomBytes(prng, bytes))
     const remembered = (await readSmallFile(files, '/members')) as readonly MemberInfo[] | undefined
-    const transport = this.#connect(host, { boot, incarnation: registry.own, start: starts?.own })
+    const transport = this.#connect(host, { boot, incarnation: registry.own, start: starts.own })
     if (!this.isFounder) this.#destination ??= await findCluster(transport, host.clock, () => this.seedAddresses)
     const members = remembered ?? this.#destination?.members ?? founders
     transport.setMembers(members)
@@ -181,9 +182,8 @@ export class Member {
       boot,
       pid: this.#boots,
     }
-    const version = isOldRelease ? undefined : this.#foundedVersion
     const notes = new ConcurrencyLimiter(1)
-    const node = await openSimulatedNode(nodeOptions(swarm, this.index, identity, version), {
+    const node = await openSimulatedNode(nodeOptions(swarm, this.index, identity, this.#foundedVersion), {
       clock: host.clock,
       wallMs: () => WALL_MS + this.index * WALL_APART_MS + host.clock.now(),
       prng: prng.fork('node'),
@@ -202,6 +202,7 @@ export class Member {
       logger,
     })
     if (!host.isAlive) return
+    if (this.isPrevious) actAsPreviousRelease(node, transport, swarm.upgrade.fromVersion!, situations)
     this.node = node
     void this.#watchFailure(host, node)
     await node.start()
@@ -209,13 +210,12 @@ export class Member {
   }
 
   #connect(host: Host, start: Pick<PeerHello, 'boot' | 'incarnation' | 'start'>): SimulatedTransport {
-    const { network, observer, swarm } = this.#parts
+    const { network, swarm } = this.#parts
     const { id, name, peer } = this.info
     const identity = { id, name, ...start, url: `http://${name}`, version: '0.0.0' }
     const leaderRank = swarm.leaderRanks?.[this.index]
-    const newer = { clusterVersionMax: CLUSTER_VERSION_MAX, foundedVersion: this.#foundedVersion, peer, leaderRank }
-    const hello = this.hasOldRelease ? olderHello(identity) : { ...identity, ...newer }
-    if (!this.hasOldRelease) observer.oracle.versions.onWarned(name)
+    const clusterVersionMax = this.isPrevious ? PREVIOUS_VERSION_MAX : CLUSTER_VERSION_MAX
+    const hello = { ...identity, clusterVersionMax, foundedVersion: this.#foundedVersion, peer, leaderRank }
     const transport = network.transport(host, hello, peer)
     transport.isOutdated = this.isOutdated
     this.#transport = transport
@@ -233,9 +233,17 @@ export class Member {
       world,
       disk: this.disk,
       name: this.name,
-      isOldRelease: this.hasOldRelease,
       tableBytesMax: swarm.node.tableBytesMax,
       applyMs: () => Math.max(0, this.applyHangsUntilMs - world.nowMs) + this.applyMs,
+      onAppending: (entry) => {
+        if (this.isPrevious) return
+        const isProposer = (): boolean => {
+          const status = this.node?.status()
+          return status?.role === 'leader' && status.term === entry.term
+        }
+        const isOwn = ({ boot }: GroupTag): boolean => boot === this.#transport?.self.boot || isProposer()
+        observer.oracle.versions.onUpgradedAppend(this.name, entry, isOwn)
+      },
       onReceiving: () => {
         // The steps of an installation are few; crashes would seldom fall between them by themselves.
         if (this.#isTargeted(1, 6)) this.#doom(30)
@@ -338,9 +346,9 @@ export class Member {
   /** It will run the other release, and stops for that if it is up. */
   changeRelease(restartMs: number): void {
     const { situations, world } = this.#parts
-    this.hasOldRelease = !this.hasOldRelease
-    situations.met(this.hasOldRelease ? 'release-taken-back' : 'release-installed')
-    world.note('release', this.name, this.hasOldRelease ? 'old' : 'new')
+    this.isPrevious = !this.isPrevious
+    situations.met(this.isPrevious ? 'rolled-back' : 'upgraded')
+    world.note(this.isPrevious ? 'roll-back' : 'upgrade', this.name)
     this.crash('kill', restartMs)
   }
 
@@ -356,10 +364,7 @@ export class Member {
     world.note('stopped', this.name, error.name, { message: error.message.slice(0, 200) })
     const { hasFailed, isDamaged } = this.disk
     this.#end(hasFailed ? 'power' : 'kill')
-    if (code === 'TOO_NEW') {
-      this.#parts.observer.oracle.versions.onTooNew(this.name)
-      this.changeRelease(0)
-    } else if ((code === 'LOST_DATA' || code === 'SET_BACK') && this.isWiped) {
+    if ((code === 'LOST_DATA' || code === 'SET_BACK') && this.isWiped) {
       // Members that have joined do not know its incarnation, but they know its starts.
       situations.met('wipe-refused')
       this.state = 'dead'

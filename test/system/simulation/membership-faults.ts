@@ -5,12 +5,11 @@ import { majority } from '../../../src/raft/quorum.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Configuration } from './configurations.ts'
 import type { Member } from './member.ts'
-import { NEVER, type Swarm } from './swarm.ts'
+import { NEVER, NO_UPGRADE, type Swarm } from './swarm.ts'
 
 /** Makes a seed about this alone: orders come fast, machines join, and there is little else to do. */
 export function membershipScenario(swarm: Swarm, prng: Prng): Swarm {
-  const { network, process, disk, load, members, upgrade } = swarm
-  const isOld = upgrade.isOldAtFirst.map(() => false)
+  const { network, process, disk, load, members } = swarm
   // Half of the seeds have no other faults, so that there is mostly a leader.
   const isAlone = prng.chance(1, 2)
   const calm = { crashEveryMs: NEVER, deposeEveryMs: NEVER, massCrashEveryMs: NEVER, pauseEveryMs: NEVER }
@@ -30,7 +29,7 @@ export function membershipScenario(swarm: Swarm, prng: Prng): Swarm {
       addEveryMs: prng.pick([1_000, 3_000, NEVER]),
       strikePercent: prng.pick([50, 70, 90]),
     },
-    upgrade: { ...upgrade, isOldAtFirst: isOld, isFoundedNew: true, mode: 'auto', changeEveryMs: NEVER },
+    upgrade: NO_UPGRADE,
   }
 }
 

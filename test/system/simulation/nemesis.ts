@@ -5,8 +5,7 @@ import type { Prng } from '../../../src/lib/prng.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { deafen, depose, joinAgain } from './depose.ts'
 import type { Member } from './member.ts'
-import { NEVER } from './swarm.ts'
-import { requestVersionRaise } from './upgrade.ts'
+import { startUpgrade } from './upgrade.ts'
 import { Timers } from './timers.ts'
 import type { Workload } from './workload.ts'
 
@@ -42,10 +41,7 @@ export class Nemesis {
     this.#timers.every(disk.stallEveryMs, () => this.#stall())
     this.#timers.every(disk.fullEveryMs, () => this.#fill())
     this.#timers.every(disk.flipEveryMs, () => this.#flip())
-    this.#timers.every(upgrade.changeEveryMs, () => this.#changeRelease())
-    this.#timers.every(upgrade.raiseEveryMs, () => this.#raise())
-    this.#timers.every(upgrade.changeEveryMs * 3, () => this.#leaveBehind())
-    if (upgrade.raiseEveryMs < NEVER) this.#aimAtRaises()
+    if (upgrade.fromVersion !== undefined) startUpgrade(this.#cluster, this.#prng, this.#timers)
   }
 
   /** Injects one fault now. It is of a kind that destroys no data. */
@@ -147,59 +143,6 @@ export class Nemesis {
         ?.transferLeadership(to)
         .catch((error: unknown) => world.note('transfer-refused', { message: String(error) }))
     })
-  }
-
-  /**
-   * Mostly forward. Nobody goes back who knows that the version is raised, but some do while the raise is under way.
-   */
-  #changeRelease(isBack = this.#prng.chance(1, 6)): void {
-    const { members, observer } = this.#cluster
-    // One that follows a raise may be due after the end: nobody would upgrade that member again.
-    if (this.#timers.isStopped || (isBack && observer.oracle.versions.version > 1)) return
-    const candidates = members.filter(({ hasOldRelease, state }) => hasOldRelease !== isBack && state === 'up')
-    candidates[this.#prng.below(Math.max(1, candidates.length))]?.changeRelease(this.#restartMs())
-  }
-
-  /** Moments that are short are hit on purpose: a state on its way, and a raise that is applied but not yet durable. */
-  #aimAtRaises(): void {
-    const { world, observer } = this.#cluster
-    const { versions } = observer.oracle
-    versions.onTransfer = () => {
-      if (versions.version > 1 || this.#timers.isStopped || !this.#prng.chance(1, 4)) return
-      world.after(this.#prng.between(0, 20), () => this.#raise())
-    }
-    versions.onRaised = () => {
-      if (this.#timers.isStopped || !this.#prng.chance(1, 2)) return
-      world.after(this.#prng.between(0, 20), () => this.#victim().crash('kill', this.#restartMs()))
-    }
-  }
-
-  /** One member is away, with the older release, while the others finish the upgrade without it. */
-  #leaveBehind(): void {
-    const { members, observer, world } = this.#cluster
-    const left = members.find(({ hasOldRelease }) => hasOldRelease)
-    if (left === undefined || observer.oracle.versions.version > 1) return
-    for (const member of members)
-      if (member !== left && member.hasOldRelease && member.state !== 'dead') member.changeRelease(20)
-    const awayMs = this.#prng.between(3_000, 6_000)
-    left.crash('kill', awayMs)
-    for (let ms = 500; ms < awayMs; ms += 500)
-      world.after(ms, () => requestVersionRaise(this.#cluster, this.#any(), true))
-  }
-
-  /**
-   * Sometimes twice, and sometimes the leader does not live to see the end of it, or a member goes back to the older
-   * release.
-   */
-  #raise(): void {
-    const { world } = this.#cluster
-    const asks = this.#prng.chance(1, 4) ? 2 : 1
-    const isLeavingOut = this.#prng.chance(1, 3)
-    for (let ask = 0; ask < asks; ask++) requestVersionRaise(this.#cluster, this.#any(), isLeavingOut)
-    const isBack = this.#prng.chance(1, 4) && this.#cluster.swarm.upgrade.changeEveryMs < NEVER
-    if (isBack) world.after(this.#prng.between(0, 40), () => this.#changeRelease(true))
-    else if (this.#prng.chance(1, 4))
-      world.after(this.#prng.between(0, 40), () => this.#cluster.leader?.crash('kill', this.#restartMs()))
   }
 
   /**

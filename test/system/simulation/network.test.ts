@@ -51,7 +51,7 @@ async function connected(onForward: PeerHandlers['onForward']): Promise<{
   const ends = await Promise.all(
     members.map(async ({ id, name, peer }, index): Promise<End> => {
       const host = new Host({ world, prng: new Prng(3), index, ratePerMille: 1_000, lateMsMax: 0 })
-      const hello = { id, name, boot: 1, incarnation: '', url: '', version: '', clusterVersionMax: 2 }
+      const hello = { id, name, boot: 1, incarnation: '', url: '', version: '', clusterVersionMax: 9 }
       const transport = network.transport(host, hello, peer)
       transport.setMembers(members)
       const heard: Message[] = []

@@ -8,7 +8,6 @@ import { Connection } from './connection.ts'
 import type { Host } from './host.ts'
 import type { Links } from './links.ts'
 import type { Observer } from './observer.ts'
-import { isOlder } from './older-release.ts'
 import { SimulatedTransport } from './simulated-transport.ts'
 import type { Situations } from './situations.ts'
 import type { World } from './world.ts'
@@ -75,10 +74,8 @@ export class Network {
   #confront(copy: SimulatedTransport): void {
     const { world, links } = this.parts
     const original = this.#running.get(copy.id)
-    // The older release keeps no numbers of starts, and its hello has none.
-    const isKnown = original !== undefined && !isOlder(original.self)
-    const peers = isKnown ? [...this.peersOf(original)] : []
-    const informed = peers.filter(({ id, self }) => copy.addressOf(id) !== undefined && !isOlder(self))
+    const peers = original === undefined ? [] : [...this.peersOf(original)]
+    const informed = peers.filter(({ id }) => copy.addressOf(id) !== undefined)
     for (const peer of informed) void this.#expectRefusal(peer, copy)
     world.after(REDIAL_MS + links.delayMs(copy.id, copy.id), () => {
       if (copy.host.isAlive) this.#confront(copy)

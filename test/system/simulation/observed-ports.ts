@@ -1,12 +1,11 @@
 // Wraps the ports of a simulated node, to report each call to the observer and to count situations.
 import type { Logger, RaftStorage, StateStorage, StateStore, TimeStore } from '../../../src/node/ports.ts'
-import type { EntryId } from '../../../src/raft/index.ts'
+import type { EntryId, LogEntry } from '../../../src/raft/index.ts'
 import type { Disk } from './disk.ts'
 import type { Host } from './host.ts'
 import { IndexChecker } from './index-checker.ts'
 import type { RaftRules } from './raft-rules.ts'
 import type { Observer } from './observer.ts'
-import { checkKnown } from './older-release.ts'
 import type { Situations } from './situations.ts'
 import type { World } from './world.ts'
 
@@ -23,12 +22,12 @@ export interface Watch {
   readonly observer: Observer
   readonly conduct: RaftRules
   readonly situations: Situations
-  /** The process is of the older release. */
-  readonly isOldRelease: boolean
   /** Of the table in memory; what one entry adds comes on top. */
   readonly tableBytesMax: number
   /** How long the next entry takes to apply. */
   applyMs(): number
+  /** An entry is about to be written to the log. */
+  onAppending(entry: LogEntry): void
   /** A state is about to stream in. */
   onReceiving(): void
   /** A write that supersedes entries is under way; no longer. */
@@ -53,6 +52,7 @@ export function observedLog(watch: Watch, log: RaftStorage): RaftStorage {
     releaseRecovered: () => log.releaseRecovered(),
     append: async (write) => {
       const isTruncating = observer.onAppending(index, write)
+      for (const entry of write.entries) watch.onAppending(entry)
       if (isTruncating) watch.onTruncating(true)
       await log.append(write)
       if (!host.isAlive) return
@@ -75,7 +75,6 @@ export function observedLog(watch: Watch, log: RaftStorage): RaftStorage {
 
 export function observedStates(watch: Watch, states: StateStorage): StateStorage {
   const { host, observer, conduct } = watch
-  checkKnown(watch.isOldRelease, states.current.meta.clusterVersion, 'the directory')
   conduct.onStarted(host.index)
   observeStore(watch, states.current)
   observer.onOpened(host.index, states.current.meta)
@@ -109,9 +108,6 @@ export function observedStates(watch: Watch, states: StateStorage): StateStorage
         abort: () => receiver.abort(),
         finish: async () => {
           const received = await receiver.finish()
-          const version = observer.oracle.versions.at(received.meta.index)
-          if (watch.isOldRelease && version > 1) await received.discard()
-          checkKnown(watch.isOldRelease, version, 'a state')
           conduct.onReceived(host.index, received.meta.index)
           return received
         },
@@ -158,11 +154,9 @@ function observeStore(watch: Watch, store: StateStore): void {
     put(change)
   }
   store.commitEntry = (meta, configuration) => {
-    checkKnown(watch.isOldRelease, meta.clusterVersion, 'an entry')
     commitEntry(meta, configuration)
     conduct.onApplied(index, meta.index)
     observer.onApplied(index, meta)
-    observer.oracle.versions.onApplied(name, meta.index)
     if (meta.compactRevision > compactRevision) situations.met('history-compaction')
     compactRevision = meta.compactRevision
     const { tableBytes } = store.stats()

@@ -102,7 +102,7 @@ export class Operators {
     const { world, observer } = this.#cluster
     const member = this.#any()
     const { node, host } = member
-    if (!member.isUp || member.hasOldRelease || node === undefined || host === undefined) return
+    if (!member.isUp || node === undefined || host === undefined) return
     const timeoutMs = this.#prng.between(100, 5_000)
     const isAwaited = this.#prng.chance(3, 4)
     host.input(() => {
@@ -170,10 +170,10 @@ export class Operators {
 
   /** By copying its directory. Sometimes the old machine starts again, too. */
   #moveOne(): void {
-    const { situations, members, observer } = this.#cluster
+    const { situations, observer } = this.#cluster
     const member = this.#any()
     const isSafe = observer.configurationOf(member.index).confState.voters.length > 1
-    if (!member.isUp || members.some(({ hasOldRelease }) => hasOldRelease) || !member.isSound) return
+    if (!member.isUp || !member.isSound) return
     situations.met('member-moved')
     member.moveTo(this.#cluster.newAddress(), member.seedAddresses, this.#prng.between(20, 1_000))
     if (isSafe && this.#prng.chance(1, 2)) void this.#cluster.addCopy(member)
@@ -182,7 +182,6 @@ export class Operators {
   /** One known place must be enough for them to find each other. */
   #moveAll(): void {
     const { situations, members } = this.#cluster
-    if (members.some(({ hasOldRelease }) => hasOldRelease)) return
     situations.met('all-moved')
     const place = this.#cluster.newAddress()
     for (const [at, member] of members.entries())

@@ -118,7 +118,7 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
   }
 }
 
-function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
+export function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
   const drawn = drawSwarm(prng.fork('swarm'), choice)
   if (choice.isAboutEtcd === true) return etcdScenario(drawn, prng.fork('etcd'), choice.nodes)
   if (choice.isSlow === true) return slowScenario(drawn, prng.fork('slow'), choice.nodes)

@@ -1,10 +1,11 @@
 // Runs seeds of the simulation. All invariants must hold and every history must be linearizable. A failure reports its
 // seed, which `npm run simulate -- --seed N --trace` replays.
 import { describe, expect, it } from 'vitest'
+import { Prng } from '../../../src/lib/prng.ts'
 import { rotating, runsAllCases } from '../../support/cases.ts'
 import { seedsOr } from '../../support/seed.ts'
 import { expectPassed } from './expect-passed.ts'
-import { runSeed } from './run-seed.ts'
+import { runSeed, swarmOf } from './run-seed.ts'
 import { addCounts } from './situations.ts'
 
 const SEEDS = rotating(seedsOr(24))
@@ -20,7 +21,9 @@ const BURSTS = rotating(seedsOr(10), 1)
 
 describe('a cluster under faults keeps its guarantees', () => {
   for (const seed of SEEDS) {
-    it(`seed ${seed}`, async () => expectPassed(await runSeed(seed)))
+    const { fromVersion } = swarmOf(new Prng(seed), {}).upgrade
+    const upgrade = fromVersion === undefined ? '' : ` upgrades from cluster version ${fromVersion}`
+    it(`seed ${seed}${upgrade}`, async () => expectPassed(await runSeed(seed)))
   }
 
   it('seed 270105100 lets a waiter whose reads fail claim its turn', async () => expectPassed(await runSeed(270105100)))

@@ -1,5 +1,6 @@
 // The parameters of a seed: sizes, rates and the enabled kinds of fault. Each seed draws its own (swarm testing),
 // because a run without partitions reaches states that a run with many does not. A failure prints all of them.
+import { CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { Slowness } from './slow/slowness.ts'
 
@@ -101,15 +102,13 @@ export interface Swarm {
     readonly isLong: boolean
   }
   readonly upgrade: {
-    /** By member: its first process is of the older release. */
-    readonly isOldAtFirst: readonly boolean[]
-    /** Directories of members that begin with the new release were made by it. */
-    readonly isFoundedNew: boolean
+    /** The cluster starts with release 0.13.0 at this cluster version. Undefined: it starts with this release. */
+    readonly fromVersion: number | undefined
     readonly mode: 'auto' | 'manual'
     /** A member restarts with the other release. */
     readonly changeEveryMs: number
-    /** Somebody asks to raise the cluster version. */
-    readonly raiseEveryMs: number
+    /** An operator runs `upgrade finish`. */
+    readonly finishEveryMs: number
   }
   readonly members: {
     /** The founding members stay for ever. */
@@ -136,6 +135,13 @@ export interface Swarm {
 
 /** Never: later than any run ends. */
 export const NEVER = 1e12
+
+export const NO_UPGRADE: Swarm['upgrade'] = {
+  fromVersion: undefined,
+  mode: 'manual',
+  changeEveryMs: NEVER,
+  finishEveryMs: NEVER,
+}
 
 /** Machines that there are at the same time, at most. */
 export const NAMES_MAX = 7
@@ -253,7 +259,8 @@ export function drawSwarm(prng: Prng, choice: SwarmChoice = {}): Swarm {
     evidence: {
       falseEveryMs: sometimes(40, 300, 5_000),
     },
-    ...drawChanges(prng, choice.nodes ?? nodes, isCalm),
+    members: drawMembers(prng, isCalm),
+    upgrade: prng.chance(1, 4) && !isCalm ? drawUpgrade(prng) : NO_UPGRADE,
   }
 }
 
@@ -263,25 +270,17 @@ export const withFixedMembers = (swarm: Swarm, nodes: number): Swarm => ({
   nodes,
   isRoughStart: false,
   members: { ...swarm.members, isFixed: true, moveEveryMs: NEVER },
-  upgrade: {
-    isOldAtFirst: Array.from({ length: nodes }, () => false),
-    isFoundedNew: true,
-    mode: 'auto',
-    changeEveryMs: NEVER,
-    raiseEveryMs: NEVER,
-  },
+  upgrade: NO_UPGRADE,
 })
 
-/** Members change only after the upgrade, so that it has to come early in those seeds. */
-function drawChanges(prng: Prng, nodes: number, isCalm: boolean): Pick<Swarm, 'upgrade' | 'members'> {
-  const upgrade = drawUpgrade(prng, nodes, isCalm)
+function drawMembers(prng: Prng, isCalm: boolean): Swarm['members'] {
   const isFixed = prng.chance(1, 3) || isCalm
   const sometimes = (percent: number, low: number, high: number): number => {
     const isOn = prng.chance(percent, 100)
     const everyMs = prng.between(low, high)
     return isOn && !isFixed ? everyMs : NEVER
   }
-  const members = {
+  return {
     isFixed,
     orderEveryMs: sometimes(80, 500, 4_000),
     addEveryMs: sometimes(90, 500, 5_000),
@@ -291,19 +290,14 @@ function drawChanges(prng: Prng, nodes: number, isCalm: boolean): Pick<Swarm, 'u
     lostMs: prng.pick([500, 1_000, 4_000]),
     strikePercent: 0,
   }
-  const isOldAtFirst = prng.chance(1, 2) ? upgrade.isOldAtFirst : upgrade.isOldAtFirst.map(() => false)
-  const early = { isOldAtFirst, mode: prng.pick(['auto', 'manual'] as const), raiseEveryMs: prng.between(300, 2_000) }
-  return { members, upgrade: isFixed ? upgrade : { ...upgrade, ...early } }
 }
 
-/** Half of the clusters have members of the older release at first. */
-function drawUpgrade(prng: Prng, nodes: number, isCalm: boolean): Swarm['upgrade'] {
-  const oldPercent = prng.pick([0, 0, 50, 100])
+function drawUpgrade(prng: Prng): Swarm['upgrade'] {
   return {
-    isOldAtFirst: Array.from({ length: nodes }, () => prng.chance(oldPercent, 100)),
-    isFoundedNew: prng.chance(1, 3),
+    fromVersion: prng.between(1, CLUSTER_VERSION_MIN - 1),
     mode: prng.chance(1, 4) ? 'auto' : 'manual',
-    changeEveryMs: oldPercent > 0 && !isCalm ? prng.between(1_000, 5_000) : NEVER,
-    raiseEveryMs: prng.chance(3, 4) && !isCalm ? prng.between(1_000, 10_000) : NEVER,
+    // With the longest intervals, the first member may be upgraded only after the cluster is healed.
+    changeEveryMs: prng.pick([2_000, 5_000, 10_000, 30_000]),
+    finishEveryMs: prng.chance(1, 4) ? prng.between(300, 2_000) : NEVER,
   }
 }

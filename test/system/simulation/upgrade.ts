@@ -1,69 +1,80 @@
-// Simulated operators finish an upgrade: they ask any member to raise the cluster version, and exclude unreachable
-// members that they believe to be permanently lost.
-import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
-import { NO_CONDITION } from '../../../src/api/commands.ts'
+// Upgrades a cluster from release 0.13.0: members change their release under faults, and operators finish the upgrade.
+// A healed cluster must reach the minimum cluster version without an operator.
+import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
-import type { QuorateNode } from '../../../src/node/quorate-node.ts'
+import type { Prng } from '../../../src/lib/prng.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Member } from './member.ts'
+import { PREVIOUS_VERSION_MAX } from './previous-release.ts'
+import type { Timers } from './timers.ts'
 
 const RAISE_WITHIN_MS = 60_000
 const ASK_EVERY_MS = 1_000
 
-/** The older release knows no such request. */
-export function requestVersionRaise(cluster: SimulatedCluster, member: Member, isLeavingOut: boolean): void {
+/** The first upgraded member ends the old version within moments, so the faults are aimed at the raise. */
+export function startUpgrade(cluster: SimulatedCluster, prng: Prng, timers: Timers): void {
+  const { world, swarm, observer } = cluster
+  const { versions } = observer.oracle
+  const restartMs = (): number => prng.between(20, swarm.process.restartMsMax)
+  const oneOf = (members: readonly Member[]): Member => members[prng.below(members.length)]!
+  const change = (isRollback: boolean): void => {
+    if (isRollback && versions.version > PREVIOUS_VERSION_MAX) return
+    const candidates = cluster.members.filter(({ isUp, isPrevious }) => isUp && isPrevious !== isRollback)
+    if (candidates.length > 0) oneOf(candidates).changeRelease(restartMs())
+  }
+  timers.every(swarm.upgrade.changeEveryMs, () => {
+    if (versions.version < CLUSTER_VERSION_MIN && prng.chance(1, 3))
+      oneOf(cluster.members).crash('power', prng.between(3_000, 10_000))
+    change(prng.chance(1, 5))
+  })
+  timers.every(swarm.upgrade.finishEveryMs, () => requestFinish(cluster, oneOf(cluster.members), prng.chance(1, 2)))
+  const strikes = [() => change(true), () => cluster.leader?.crash('power', restartMs()), () => {}] as const
+  versions.onRaising = () =>
+    void world.after(prng.between(0, 10), () => {
+      if (!timers.isStopped) prng.pick(strikes)()
+    })
+}
+
+/** One upgraded member must suffice for the minimum version. Then the others follow, and an operator finishes. */
+export async function finishUpgrade(cluster: SimulatedCluster, core: readonly Member[]): Promise<void> {
+  const { world, observer, swarm } = cluster
+  const { versions } = observer.oracle
+  const { voters } = observer.configurations.current.confState
+  const healedVoters = core.filter(({ info }) => voters.includes(info.id))
+  if (healedVoters.every(({ isPrevious }) => isPrevious)) healedVoters[0]?.changeRelease(20)
+  if (!(await world.run(RAISE_WITHIN_MS, () => versions.version >= CLUSTER_VERSION_MIN)))
+    world.violate(`a healed majority stays at cluster version ${versions.version}: ${cluster.describe()}`)
+  if (swarm.upgrade.fromVersion === undefined) return
+  for (const member of core) if (member.isPrevious) member.changeRelease(20)
+  const operator = { isDone: false }
+  for (let turn = 0; !operator.isDone && turn < RAISE_WITHIN_MS / ASK_EVERY_MS; turn++) {
+    requestFinish(cluster, core[turn % core.length]!, true, () => (operator.isDone = true))
+    await world.run(ASK_EVERY_MS, () => operator.isDone)
+  }
+  if (!operator.isDone) world.violate(`an operator cannot finish the upgrade: ${cluster.describe()}`)
+}
+
+/** Runs `upgrade finish` at an upgraded member, optionally without the members that are unreachable. */
+function requestFinish(cluster: SimulatedCluster, member: Member, isExcluding: boolean, onFinished?: () => void): void {
+  const { world, observer, situations } = cluster
   const { node, host } = member
-  if (!member.isUp || member.hasOldRelease || node === undefined) return
-  host?.input(() => {
-    void raise(cluster, node, isLeavingOut).catch((error: unknown) => {
+  if (!member.isUp || member.isPrevious || node === undefined || host === undefined) return
+  const finish = async (): Promise<void> => {
+    const { members } = await node.cluster()
+    const without = members.filter(({ supports }) => isExcluding && supports === null).map(({ name }) => name)
+    world.note('finish', member.name, without.join(' '))
+    const version = await node.raiseClusterVersion(CLUSTER_VERSION_MAX, without)
+    const applied = observer.oracle.versions.version
+    if (version !== CLUSTER_VERSION_MAX || applied !== version)
+      world.violate(`an upgrade is finished with version ${version}, and the log has version ${applied}`)
+    onFinished?.()
+  }
+  host.input(() => {
+    finish().catch((error: unknown) => {
       if (!host.isAlive) return
-      cluster.world.note('raise-failed', member.name, { message: String(error) })
-      if (!(error instanceof QuorateError)) cluster.world.violate(`a raise fails with ${String(error)}`)
-      else if (error.code === 'CONFLICT') cluster.situations.met('raise-refused')
+      world.note('finish-failed', member.name, { message: String(error) })
+      if (!(error instanceof QuorateError)) world.violate(`finishing the upgrade fails with ${String(error)}`)
+      else if (error.code === 'CONFLICT') situations.met('finish-rejected')
     })
   })
-}
-
-async function raise(
-  { world, situations, observer }: SimulatedCluster,
-  node: QuorateNode,
-  isLeavingOut: boolean,
-): Promise<void> {
-  const { versions } = observer.oracle
-  const { members } = await node.cluster()
-  const away = members.filter(({ supports }) => supports === null).map(({ name }) => name)
-  const without = isLeavingOut ? away : []
-  for (const name of without) versions.onWarned(name)
-  const isNews = versions.version < CLUSTER_VERSION_MAX
-  world.note('raise', without.join(' '))
-  versions.isOrdered = true
-  const version = await node.raiseClusterVersion(undefined, without)
-  if (version !== CLUSTER_VERSION_MAX || versions.version !== version)
-    world.violate(`a raise is answered with version ${version}, and the log has version ${versions.version}`)
-  if (isNews && without.length > 0) situations.met('raise-without')
-}
-
-/** A healed majority that runs the new release raises the version, and then does what had to wait for it. */
-export async function finishUpgrade(cluster: SimulatedCluster, core: readonly Member[]): Promise<void> {
-  const { world, swarm, members, observer } = cluster
-  const isRaised = (): boolean => observer.oracle.versions.version === CLUSTER_VERSION_MAX
-  const isAutomatic = swarm.upgrade.mode === 'auto' && core.length === members.length
-  const endMs = world.nowMs + RAISE_WITHIN_MS
-  // After a violation, time stands still.
-  const isOver = (atMs: number): boolean => world.nowMs >= atMs || world.violation !== undefined
-  for (let turn = 0; !isRaised() && !isOver(endMs); turn++) {
-    if (!isAutomatic) requestVersionRaise(cluster, core[turn % core.length]!, true)
-    await world.run(ASK_EVERY_MS, isRaised)
-  }
-  if (!isRaised()) world.violate(`a healed majority did not raise the version within ${RAISE_WITHIN_MS} simulated ms`)
-  const appended = { isDone: false }
-  for (let turn = 0; !appended.isDone && !isOver(endMs + RAISE_WITHIN_MS); turn++) {
-    const value = Buffer.from(`+last${turn}`)
-    const command = { op: 'append', key: 'grown', value, condition: NO_CONDITION } as const
-    core[turn % core.length]!.node?.write(command, ASK_EVERY_MS, (outcome) => {
-      appended.isDone ||= !(outcome instanceof QuorateError) && outcome.kind === 'put'
-    })
-    await world.run(ASK_EVERY_MS, () => appended.isDone)
-  }
-  if (!appended.isDone) world.violate(`nothing was appended within ${RAISE_WITHIN_MS} simulated ms after the raise`)
 }

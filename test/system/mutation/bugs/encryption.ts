@@ -20,7 +20,13 @@ export const ENCRYPTION_BUGS: readonly Bug[] = [
   {
     id: 'K2',
     what: 'two members that can encrypt use plaintext',
-    patches: [transport('handshake.ts', 'if (!this.#context.isEncrypted && this.#canEncrypt(hello))', 'if (false)')],
+    patches: [
+      transport(
+        'handshake.ts',
+        'if (!this.#context.isEncrypted && hello.hasSecret && this.#context.secrets.length > 0)',
+        'if (false)',
+      ),
+    ],
     suites: ['test/transport/handshake-machines.test.ts'],
     beyondSimulation,
   },
@@ -28,11 +34,7 @@ export const ENCRYPTION_BUGS: readonly Bug[] = [
     id: 'K3',
     what: 'a member with the new secret cannot connect to members that know only the old one',
     patches: [
-      transport(
-        'dial-options.ts',
-        "code === 'secret' && secrets.length > 1",
-        "code === 'secret' && secrets.length > 2",
-      ),
+      transport('dial.ts', "code === 'secret' && secrets.length > 1", "code === 'secret' && secrets.length > 2"),
     ],
     suites: ['test/transport/encryption.slow.test.ts'],
     narrowedTo: 'the secret changes while the nodes run',

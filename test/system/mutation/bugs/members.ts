@@ -46,12 +46,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
     suites: SIMULATION,
   },
   {
-    id: 'M23',
-    what: 'the older release is admitted while a membership change is in the log',
-    patches: [node('cluster/upgrade.ts', 'raft.hasConfigurationEntry ? MEMBERSHIP_VERSION : 1', '1')],
-    suites: ['test/node/upgrade.test.ts'],
-  },
-  {
     id: 'M24',
     what: 'a change is executed although no majority of the remaining voters responds',
     patches: [
