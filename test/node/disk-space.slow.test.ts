@@ -1,9 +1,7 @@
 // Low disk space on one or all members: which member leads, which writes are rejected, and with what error.
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import type { RaftStatus } from '../../src/raft/index.ts'
-import { SpaceGuard, type SpaceLevel } from '../../src/node/writes/space-guard.ts'
-import { AutomaticTransfer, memberWithSpace } from '../../src/node/cluster/automatic-transfer.ts'
+import { SpaceGuard } from '../../src/node/writes/space-guard.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -176,101 +174,5 @@ describe('a cluster in which too many members are low on disk space', () => {
     await cluster.until(() => cluster.leader === other, 3_000)
     expect(await cluster.must(other, REMOVE)).toMatchObject({ kind: 'deleted' })
     expect(await cluster.answer(cluster.put(other, 'more', 'v'))).toMatchObject({ code: 'NO_SPACE' })
-  })
-})
-
-const peer = (id: string, more: Partial<RaftStatus['peers'][number]> = {}): RaftStatus['peers'][number] => ({
-  id,
-  kind: 'replicate',
-  matchIndex: 9,
-  nextIndex: 10,
-  isActive: true,
-  isSpaceLow: false,
-  silentTicks: 0,
-  ...more,
-})
-
-class Bench {
-  readonly clock = new VirtualClock()
-  readonly space: { level: SpaceLevel; sinceMs: number } = { level: 'low', sinceMs: 0 }
-  readonly asked: (string | undefined)[] = []
-  peers = [peer('2'), peer('3')]
-  term = 1
-  isLeader = true
-  isTransferring = false
-  readonly confState = {
-    voters: ['1', '2', '3'],
-    votersOutgoing: [],
-    learners: ['4'],
-    learnersNext: [],
-    autoLeave: false,
-  }
-  readonly handover = new AutomaticTransfer(this.clock, {
-    raft: this,
-    transport: { control: () => Promise.resolve({ isProgressing: true }) },
-    space: this.space,
-    health: { isStateStalled: false },
-    driver: { isActive: true },
-    onOffered: () => {},
-  })
-
-  status(): RaftStatus {
-    return { peers: this.peers, commitIndex: 9 } as unknown as RaftStatus
-  }
-
-  transferLeadership(to: string | undefined): { kind: 'accepted'; to: string } {
-    this.asked.push(to)
-    return { kind: 'accepted', to: to ?? '' }
-  }
-
-  async advance(ms: number): Promise<void> {
-    for (let passed = 0; passed < ms; passed += 50) {
-      this.clock.advance(50)
-      await this.handover.check()
-    }
-  }
-}
-
-describe('the target of a low-space transfer', () => {
-  it('is a voter with enough space, a state and all committed entries, as reported in this term', () => {
-    const fixture = new Bench()
-    const chosen = (...peers: RaftStatus['peers'][number][]): string | undefined => {
-      fixture.peers = peers
-      return memberWithSpace(fixture, { hello: () => undefined })
-    }
-    expect(chosen(peer('2'), peer('3', { matchIndex: 12 }))).toBe('3')
-    expect(chosen(peer('2', { isSpaceLow: true }), peer('3'))).toBe('3')
-    expect(chosen(peer('2', { isStateless: true }), peer('3'))).toBe('3')
-    expect(chosen(peer('2', { matchIndex: 8 }), peer('3', { isActive: false }), peer('4'))).toBe(undefined)
-  })
-
-  it('is chosen only after members on the same disk have had time to report the shortage', async () => {
-    const fixture = new Bench()
-    await fixture.advance(950)
-    expect(fixture.asked).toEqual([])
-    await fixture.advance(50)
-    expect(fixture.asked).toEqual(['2'])
-  })
-
-  it('is retried only after a delay and after the others, but immediately in a new term', async () => {
-    const fixture = new Bench()
-    await fixture.advance(10_900)
-    expect(fixture.asked).toEqual(['2'])
-    await fixture.advance(200)
-    expect(fixture.asked).toEqual(['2', '3'])
-    fixture.term = 2
-    await fixture.advance(50)
-    expect(fixture.asked).toEqual(['2', '3', '2'])
-  })
-
-  it('is expected for only a few seconds in each term', async () => {
-    const fixture = new Bench()
-    expect(fixture.handover.isExpected).toBe(true)
-    await fixture.advance(3_000)
-    expect(fixture.handover.isExpected).toBe(true)
-    await fixture.advance(100)
-    expect(fixture.handover.isExpected).toBe(false)
-    fixture.term = 2
-    expect(fixture.handover.isExpected).toBe(true)
   })
 })

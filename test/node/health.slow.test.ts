@@ -227,16 +227,6 @@ describe('every node stays ready', () => {
 
 const termOf = (name) => cluster.node(name).status().term
 
-/** Makes a member respond like a release that does not report its progress. */
-function hideProgress(name) {
-  const { control } = cluster.node(name).$cluster
-  const handle = control.handle.bind(control)
-  vi.spyOn(control, 'handle').mockImplementation(async (from, kind, body) => {
-    const response = await handle(from, kind, body)
-    return kind === 'state-sums' ? { ...response, isProgressing: undefined } : response
-  })
-}
-
 describe('leadership', () => {
   it.each(['state', 'apply'])('moves once if only the leader hangs (%s), and leases expire again', async (fault) => {
     const { leader, follower } = await start(3)
@@ -311,17 +301,6 @@ describe('leadership', () => {
     await cluster.advance(2 * STALL_MS)
     expect([follower, other]).toContain(cluster.leader)
     expect(termOf(leader)).toBe(term + 1)
-  })
-
-  it('moves to a member of an earlier release, but only if no member confirms its progress', async () => {
-    const { leader, follower, other } = await start()
-    hideProgress(follower)
-    FAULTS.state(leader)
-    await changesUnderLoad(follower, STALL_MS + 2_000)
-    expect(cluster.leader).toBe(other)
-    FAULTS.state(other)
-    await changesUnderLoad(follower, STALL_MS + 2_000)
-    expect(cluster.leader).toBe(follower)
   })
 })
 

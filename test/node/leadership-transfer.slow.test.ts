@@ -104,3 +104,31 @@ it('a distrust request has an unknown outcome only if it was sent', async () => 
   await cluster.advance(TICK_MS)
   await expect(order({ action: 'distrust', names })).rejects.toMatchObject({ outcome: 'not-applied' })
 })
+
+describe('a requested transfer that is interrupted at any point', () => {
+  /** With this latency, it covers the probe, the handover and the election. */
+  const DELAYS_MS = Array.from({ length: 14 }, (_, at) => 3 * at)
+
+  it.each([
+    ['its target crashes', (_, target) => cluster.crash(target), (_, target) => cluster.start(target)],
+    ['the leader is partitioned', (leader) => cluster.isolate(leader), (leader) => cluster.rejoin(leader)],
+    ['the leader stops', (leader) => cluster.stop(leader), (leader) => cluster.start(leader)],
+  ])('ends if %s, and the next one succeeds', async (_, interrupt, recover) => {
+    cluster.latencyMs = 5
+    for (const delayMs of DELAYS_MS) {
+      const leader = cluster.leader!
+      const target = cluster.followers[0]!
+      const request = Promise.allSettled([cluster.node(leader).transferLeadership(target)])
+      await cluster.advance(delayMs)
+      await interrupt(leader, target)
+      const [{ reason }] = await cluster.settled(request, 10_000)
+      expect([undefined, 'CONFLICT', 'NO_LEADER']).toContain(reason && (reason.code ?? reason))
+      await recover(leader, target)
+      await cluster.until(() => cluster.leader !== undefined)
+      await cluster.mustPut(cluster.leader!, 'k', 'v')
+      const next = cluster.followers.includes(target) ? target : leader
+      await cluster.settled(cluster.node(cluster.leader!).transferLeadership(next))
+      await cluster.until(() => cluster.leader === next)
+    }
+  })
+})

@@ -20,7 +20,6 @@ export class HealthMonitor {
   readonly #meter: ProgressMeter
   readonly #slowLog: SlowPartLog
   #stall: Stall | undefined
-  #isProgressing = false
   #isLagging = false
   #slow: readonly SlowPart[] = []
 
@@ -38,9 +37,13 @@ export class HealthMonitor {
     return this.#stall !== undefined && isStateStall(this.#stall)
   }
 
-  /** Whether this node has caught up and keeps up, so that it could take over from a leader with a fault. */
+  /**
+   * Whether this node has caught up and keeps up, so that it could take over from a leader with a fault. It takes a new
+   * sample, because the node may have caught up since the last sweep.
+   */
   get isProgressing(): boolean {
-    return this.#isProgressing
+    const { driver, reads } = this.#sources
+    return driver.isActive && reads.freshAtMs !== undefined && isProgressing(this.#meter.sample())
   }
 
   /** Whether its own disk or apply is reported as slow. A slow link may only be a long one. */
@@ -64,11 +67,10 @@ export class HealthMonitor {
 
   /** Also call it before the node is active, because a connection problem may be what delays its start. */
   sweep(): void {
-    const { clock, driver, reads, logger } = this.#sources
+    const { clock, driver, logger } = this.#sources
     const facts = this.#meter.sample()
     this.#slow = slowParts(facts, driver.measures.recentSyncs.estimateMs!, this.#peers())
     this.#slowLog.note(this.#slow, clock.now())
-    this.#isProgressing = driver.isActive && reads.freshAtMs !== undefined && isProgressing(facts)
     this.#isLagging = isLagging(facts)
     const wasStalled = this.#stall !== undefined
     const stall = decideStall(facts, wasStalled)

@@ -48,7 +48,7 @@ export class PeerHealth {
     this.#limits = limits
   }
 
-  /** Call periodically. Except for `observe`, this class is valid only on the leader. */
+  /** Call periodically, and before a decision that must not wait for the next call. Except for `observe`, this class is valid only on the leader. */
   observe(): void {
     const { term, lastIndex, commitIndex, isLeader } = this.#raft
     const now = this.#clock.now()
@@ -135,10 +135,12 @@ export class PeerHealth {
 
   /**
    * Whether the member is not known to have all that was committed `ms` before the last observation. Entries that are
-   * not committed do not count, because a load that slows all members leaves none of them behind.
+   * not committed do not count, because a load that slows all members leaves none of them behind. A member that has
+   * acknowledged nothing in this term always lags, because its disk space is unknown too.
    */
   lagsBy(id: NodeId, ms: number): boolean {
-    return this.matchIndex(id) < (this.#committedBefore(ms) ?? this.#commits[0]?.index ?? this.#raft.commitIndex)
+    const dueIndex = this.#committedBefore(ms) ?? this.#commits[0]?.index ?? this.#raft.commitIndex
+    return this.matchIndex(id) < Math.max(1, dueIndex)
   }
 
   /** Whether the member needs a snapshot, or lacks entries that were committed `STALL_MS` ago. */

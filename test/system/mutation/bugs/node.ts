@@ -229,7 +229,7 @@ export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'D8c',
     what: 'a leader that is low on disk space keeps leading, and rejects writes that others could store',
-    patches: [src('node/quorate-node.ts', '    void this.#automaticTransfer.check()\n', '')],
+    patches: [src('node/quorate-node.ts', '    void this.#cluster.leadership.check()\n', '')],
     suites: ['test/node/disk-space.slow.test.ts'],
   },
 ]

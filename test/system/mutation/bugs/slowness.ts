@@ -46,14 +46,14 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
   {
     id: 'N8',
     what: 'a leader whose state database hangs remains the leader',
-    patches: [src('node/cluster/automatic-transfer.ts', '!(isLow || health.isStateStalled)', '!isLow')],
+    patches: [src('node/cluster/leader-fitness.ts', "    if (health.isStateStalled) return 'stalled-state'\n", '')],
     suites: [HEALTH],
     narrowedTo: 'leaves a stalled follower',
   },
   {
     id: 'N9',
     what: 'leadership moves from node to node while all of them hang',
-    patches: [src('node/health/health-monitor.ts', ' && isProgressing(facts)', '')],
+    patches: [src('node/health/health-monitor.ts', ' && isProgressing(this.#meter.sample())', '')],
     suites: [HEALTH],
     narrowedTo: 'stays if all nodes hang',
   },
@@ -73,7 +73,7 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
   {
     id: 'N12',
     what: 'a transfer blocks writes while its target works off a backlog',
-    patches: [src('node/cluster/control-plane.ts', 'await awaitTarget(parts, target, isWanted)', 'undefined')],
+    patches: [src('node/cluster/control-plane.ts', 'await this.#fitness.awaitTarget(target, isWanted)', 'undefined')],
     suites: [SLOW_SEEDS],
     narrowedTo: 'members that fall behind',
   },
@@ -95,14 +95,14 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
   {
     id: 'N13',
     what: 'a leader hands over to a zone that cannot reach another one',
-    patches: [src('node/cluster/preferred-leader.ts', 'voter === id || reached.includes(voter)', 'true')],
+    patches: [src('node/cluster/leader-fitness.ts', '!probe.couldLead.includes(other)', 'false')],
     suites: [SLOW_SEEDS],
     narrowedTo: 'returns to its zone',
   },
   {
     id: 'N14',
     what: 'a leader hands over to a zone that keeps failing',
-    patches: [src('node/cluster/preferred-leader.ts', 'const FIT_MS = 30_000', 'const FIT_MS = 1_000')],
+    patches: [src('node/cluster/leadership-policy.ts', 'const FIT_MS = 30_000', 'const FIT_MS = 1_000')],
     suites: [SLOW_SEEDS],
     narrowedTo: 'returns to its zone',
   },
