@@ -33,7 +33,7 @@ async function start(identity) {
   }
 }
 
-it('queries a member that the client has not discovered', async () => {
+it('queries a member whose report is missing', async () => {
   const { report, requests } = await start(IDENTITY)
   expect(await report()).toMatchObject({ isAdvertised: true, status: { name: 'n2' }, unseen: [] })
   expect(requests().slice(0, 2)).toEqual([

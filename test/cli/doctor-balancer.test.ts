@@ -5,11 +5,9 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import { MetricSamples } from '../../src/cli/doctor/samples.ts'
-import { fromEach } from '../../src/cli/doctor/from-each.ts'
 import { Gatherer } from '../../src/cli/doctor/gather.ts'
 import { rowsOf } from '../../src/cli/doctor/top.ts'
 import { Client } from '../../src/client/index.ts'
-import { Prng } from '../../src/lib/prng.ts'
 import { directoryWith } from '../mapreduce/temp-directory.ts'
 import { LOCAL, RealCluster, until } from '../support/real-cluster.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
@@ -30,12 +28,12 @@ beforeAll(async () => {
   return () => cluster.close()
 })
 
-/** `choose` returns the position of the node that gets a request, a status to respond with, or undefined to hang. */
+/** `choose` returns the position of the node that gets a request, or a status to respond with. */
 async function startBalancer(choose, hidesNames = false) {
   const server = createServer((incoming, outgoing) => {
     const { method, headers } = incoming
     const choice = choose(incoming)
-    if (choice >= 400) outgoing.writeHead(choice, { 'content-type': 'text/html' }).end('Slow down')
+    if (choice >= 400) outgoing.writeHead(choice, { 'content-type': 'text/html' }).end('Not here')
     const url = cluster.urls[choice]
     if (url === undefined) return
     const upstream = request(url + incoming.url, { method, headers }, (response) => {
@@ -62,17 +60,6 @@ function byConnection() {
   return ({ socket }) => chosen.get(socket) ?? chosen.set(socket, next()).get(socket)
 }
 
-/** It draws without replacement for each path, so that no order of the requests makes the test fail. */
-function atRandom() {
-  const [prng, pending] = [new Prng(1), new Map()]
-  return ({ url }) => {
-    if (!pending.get(url)?.length) pending.set(url, [0, 1, 2])
-    return pending.get(url).splice(prng.below(pending.get(url).length), 1)[0]
-  }
-}
-
-const byPath = (path, node, others) => (incoming) => (incoming.url.startsWith(path) ? node : others)
-
 async function gather(...endpoints) {
   await using client = new Client({ endpoints, followAdvertised: false, timeoutMs: 60_000 })
   const context = { client, endpoints, signal: new AbortController().signal }
@@ -84,88 +71,76 @@ const quorate = async (url, ...args) => {
   return { ...result, stdout: String(result.stdout) }
 }
 
-/** Each fact tells which node it came from, by means that the commands do not rely on. */
-function factsOf({ status, samples, unready, diagnostics }) {
-  const isFull = samples && samples.one('quorate_disk_free_bytes') < samples.one('quorate_disk_reserve_bytes')
-  const author = diagnostics?.members.find(({ roundTripsMs }) => roundTripsMs !== undefined).name
-  return { name: status.name, isFull, isUnready: 'disk' in unready, author }
-}
+const factsOf = ({ status, samples, unready, roundTripsMs }) => ({
+  name: status.name,
+  isFull: samples && samples.one('quorate_disk_free_bytes') < samples.one('quorate_disk_reserve_bytes'),
+  isUnready: 'disk' in unready,
+  peers: roundTripsMs && Object.keys(roundTripsMs).sort(),
+})
+
+const NAMES = ['n1', 'n2', 'n3']
+const FACTS = NAMES.map((name) => ({
+  name,
+  isFull: name === 'n3',
+  isUnready: name === 'n3',
+  peers: NAMES.filter((other) => other !== name),
+}))
 
 const answering = (reports) => reports.filter(({ status }) => status !== undefined)
-const byName = (a, b) => a.name.localeCompare(b.name)
 
 it.each([
   ['each request in turn', inTurn, false],
-  ['each request at random', atRandom, false],
   ['each connection in turn', byConnection, false],
   ['each request in turn, and hides the names', inTurn, true],
-  ['each request at random, and hides the names', atRandom, true],
+  ['all requests to one node', () => () => 0, false],
 ])('examines every member through a balancer that sends %s', async (_, balance, hidesNames) => {
   const reports = await gather(await startBalancer(balance(), hidesNames))
-  expect(reports.map(factsOf).sort(byName)).toEqual(
-    ['n1', 'n2', 'n3'].map((name) => ({
-      name,
-      isFull: name === 'n3',
-      isUnready: name === 'n3' && !hidesNames,
-      author: name,
-    })),
-  )
-  const unseen = reports.flatMap((node) => node.unseen.map(({ what }) => what))
-  expect(unseen).toEqual(hidesNames ? ['readiness', 'readiness', 'readiness'] : [])
+  expect(reports.map(factsOf)).toEqual(FACTS)
+  for (const { unseen, failure, aheadMs, diagnostics } of reports) {
+    expect([unseen, failure, diagnostics.members.length]).toEqual([[], undefined, 3])
+    expect(Math.abs(aheadMs)).toBeLessThan(5_000)
+  }
+})
+
+it.each([1, 3])('sends one request to each of %i endpoints in each round, and a few to one node', async (count) => {
+  const paths = []
+  const recording = (at) => startBalancer(({ url }) => paths.push(url.split('?')[0]) && at)
+  const reports = await gather(...(await Promise.all([0, 1, 2].slice(0, count).map(recording))))
+  expect(reports.map(factsOf)).toEqual(FACTS)
+  const round = [...Array(count).fill('/v1/status'), '/v1/cluster', '/v1/reports']
+  // On a busy machine, the client sends a slow request again.
+  expect(new Set(paths)).toEqual(new Set([...round, '/v1/diagnostics']))
+  expect(paths.length).toBeLessThanOrEqual(2 * (2 * round.length + 1))
+})
+
+it('attributes the watches to the node that has them', async () => {
+  await using client = new Client({ endpoints: [cluster.urls[1]], followAdvertised: false })
+  await using _mirror = await client.mirror({ prefix: 'a' })
+  const reports = await gather(await startBalancer(() => 0))
+  expect(reports.map(({ diagnostics }) => diagnostics.watches.used)).toEqual([0, 1, 0])
+})
+
+const withoutReports = (choose) => (incoming) => (incoming.url === '/v1/reports' ? 404 : choose(incoming))
+
+it('reads the sections of a node that does not collect reports', async () => {
+  const reports = answering(await gather(await startBalancer(withoutReports(() => 2))))
+  expect(reports.map(factsOf)).toEqual([FACTS[2]])
 })
 
 it.each([
-  ['/metrics', 'metrics', false],
-  ['/metrics', 'metrics', true],
-  ['/readyz', 'readiness', false],
-  ['/v1/diagnostics', 'diagnostics', false],
-  ['/v1/diagnostics', 'diagnostics', true],
-])('does not file the response of n3 to %s under n1 (%s, hidden names: %s)', async (path, what, hidesNames) => {
-  const reports = answering(await gather(await startBalancer(byPath(path, 2, 0), hidesNames)))
+  ['/metrics', 'metrics'],
+  ['/readyz', 'readiness'],
+  ['/v1/diagnostics', 'diagnostics'],
+])('does not file the response of n3 to %s under n1', async (path, what) => {
+  const balancer = await startBalancer(withoutReports(({ url }) => (url.startsWith(path) ? 2 : 0)))
+  const reports = answering(await gather(balancer))
   expect(reports).toMatchObject([{ status: { name: 'n1' }, unseen: [{ what, code: 'OTHER_NODE' }] }])
   expect(factsOf(reports[0])).toMatchObject({ isUnready: false, isFull: what === 'metrics' ? undefined : false })
-  expect(factsOf(reports[0]).author).not.toBe('n3')
 })
 
-it('examines a node fully through a proxy that leads only to it and hides its name, and only once', async () => {
-  const reports = answering(await gather(await startBalancer(() => 2, true), cluster.urls[2]))
-  expect(reports.map(factsOf)).toEqual([{ name: 'n3', isFull: true, isUnready: true, author: 'n3' }])
-  expect(reports[0].endpoint).not.toBe(cluster.urls[2])
-})
-
-it('examines the other members if the first request goes to one that hangs', async () => {
-  const turns = new Map()
-  function choose({ url }) {
-    const turn = turns.set(url, (turns.get(url) ?? -1) + 1).get(url)
-    if (url.startsWith('/v1/cluster')) return 0
-    // The timeout of a readiness probe is too short for a busy machine to retry it in time.
-    return url.startsWith('/readyz') ? [0, 2][turn % 2] : [undefined, 0, 2][turn % 3]
-  }
-  const reports = answering(await gather(await startBalancer(choose)))
-  expect(reports.map(factsOf).sort(byName)).toEqual([
-    { name: 'n1', isFull: false, isUnready: false, author: 'n1' },
-    { name: 'n3', isFull: true, isUnready: true, author: 'n3' },
-  ])
-})
-
-it('sends eight requests to a URL that leads to only one of the wanted nodes', async () => {
-  let requests = 0
-  const found = await fromEach(['n1', 'n2'], async () => ['n1', ++requests], new AbortController().signal)
-  expect([...found]).toEqual([['n1', 8]])
-})
-
-it('retries the requests that a rate limit rejects', async () => {
-  const counts = new Map()
-  const limited = ({ url }) => {
-    const path = url.split('?')[0]
-    counts.set(path, (counts.get(path) ?? 0) + 1)
-    return counts.get(path) > 1 ? 2 : path === '/metrics' ? 429 : 503
-  }
-  const endpoints = [await startBalancer(limited)]
-  await using client = new Client({ endpoints, followAdvertised: false, timeoutMs: 60_000 })
-  const context = { client, endpoints, signal: new AbortController().signal }
-  const reports = answering(await new Gatherer(context, { endpoints }).once())
-  expect(reports.map(factsOf)).toEqual([{ name: 'n3', isFull: true, isUnready: true }])
+it('reports once that the diagnostics are missing', async () => {
+  const reports = await gather(await startBalancer(({ url }) => (url === '/v1/diagnostics' ? 404 : 0)))
+  expect(reports.flatMap(({ unseen }) => unseen)).toMatchObject([{ what: 'diagnostics' }])
 })
 
 it('doctor says what takes the space on the full disk', async () => {
@@ -178,8 +153,8 @@ it('doctor says what takes the space on the full disk', async () => {
   ])
 })
 
-it('all commands name the members that a balancer never chooses', async () => {
-  const [url, file] = [await startBalancer(() => 0), join(directoryWith(), 'bundle.gz')]
+it('all commands name the members whose reports are missing', async () => {
+  const [url, file] = [await startBalancer(withoutReports(() => 0)), join(directoryWith(), 'bundle.gz')]
   const [doctor, bundle, reports] = await Promise.all([
     quorate(url, 'doctor'),
     quorate(url, 'support', 'bundle', file, '--json'),

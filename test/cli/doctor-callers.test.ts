@@ -239,7 +239,6 @@ it.each([
 it.each([
   [{ detail: 'no route', dns: true }, 1],
   [{ detail: 'DNS', dns: false }, 0],
-  [{ detail: 'the DNS lookup failed' }, 1],
   [{ detail: 'no route' }, 0],
 ])('reports a connection to a silent member only if its name is the cause: %j', (facts, count) => {
   const slow = [{ part: 'connection', member: 'n2', ...facts }]

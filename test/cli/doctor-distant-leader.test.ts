@@ -18,13 +18,13 @@ function check(positions, { facts = {}, delaysMs = {}, syncsMs = {}, change = ()
     const metric = 'quorate_event_loop_delay_seconds'
     const syncs = `quorate_log_sync_seconds_sum ${syncsMs[name] ?? 0}\nquorate_log_sync_seconds_count 1000`
     const samples = new MetricSamples(`${metric}_sum ${delaysMs[name] ?? 0}\n${metric}_count 1000\n${syncs}`)
-    return { status: { name }, samples, diagnostics: { members: [{ name, roundTripsMs }] } }
+    return { status: { name }, samples, roundTripsMs }
   })
   change(answering)
   return distantLeader({ answering, cluster: { members } })
 }
 
-const linksOf = (node) => node.diagnostics.members[0].roundTripsMs
+const linksOf = (node) => node.roundTripsMs
 
 test('names the leader, both times, and the best voter', () => {
   expect(check([0, 150, 151, 210, 211])).toMatchObject([
@@ -61,11 +61,7 @@ test.each([
     [0, 60, 60],
     { facts: { n1: { leaderRank: 0 }, n2: { leaderRank: 1 }, n3: { leaderRank: 100 } } },
   ],
-  [
-    'nodes of an older release',
-    [0, 60, 60],
-    { change: (nodes) => nodes.map((node) => delete node.diagnostics.members[0].roundTripsMs) },
-  ],
+  ['nodes of an older release', [0, 60, 60], { change: (nodes) => nodes.map((node) => delete node.roundTripsMs) }],
   ['a near voter that is down', [0, 60, 60], { facts: { n3: { reachable: false } } }],
   ['a near standby', [0, 60, 120, 60], { facts: { n4: { kind: 'learner' } } }],
 ])('says nothing about %s', (_, positions, options) => {

@@ -78,7 +78,7 @@ describe('settings', () => {
     expect(await compare(member('n3', changes))).toEqual([])
   })
 
-  it('takes a member that is down or runs an older release for unknown', async () => {
+  it('takes a member that is down or sends an invalid response for unknown', async () => {
     for (const response of [null, { clusterId: 'a', members: [] }]) expect(await compare(response)).toEqual([])
     expect(await compare(Promise.reject(new Error('not connected')))).toEqual([])
   })

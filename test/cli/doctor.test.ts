@@ -35,14 +35,14 @@ const UNUSED = { used: 0, limit: 100, holders: [] }
 const NO_DIAGNOSTICS = { leases: UNUSED, watches: UNUSED, expiringTokens: [] }
 
 const member = (name, facts = {}) => {
-  const steady = { kind: 'voter', role: 'follower', reachable: true, version: '0.2.0', supports: 4, waitsFor: null }
+  const steady = { kind: 'voter', role: 'follower', reachable: true, version: '0.13.0', supports: 9, waitsFor: null }
   return { name, url: `http://10.0.0.${name.slice(1)}:7700`, ...steady, ...facts }
 }
 
 /** Three healthy nodes, with the overrides of a scenario. */
 function nodesWith({ cluster = {}, metrics = {}, node = {} } = {}) {
   const members = ['n1', 'n2', 'n3'].map((name) => member(name))
-  const view = { clusterVersion: 4, tolerance: 1, difference: null, members, ...cluster }
+  const view = { clusterVersion: 9, tolerance: 1, difference: null, members, ...cluster }
   const nodeOf = (name) => {
     const lines = Object.entries({ ...METRICS, ...metrics[name] }).flatMap(([metric, value]) =>
       value === undefined ? [] : [`${metric} ${Number(value)}`],
@@ -145,17 +145,14 @@ it.each([
   expect(remedy).toContain(advice)
 })
 
-it.each([
-  [8, 'quorate upgrade finish'],
-  [9, 'quorate compact'],
-])('reports once that deletions are no longer retained at cluster version %i', (clusterVersion, command) => {
+it('reports once that deletions are no longer retained', () => {
   const findings = (bytes) => {
     const room = { quorate_deletion_room_bytes: bytes }
-    return diagnose(nodesWith({ cluster: { clusterVersion }, metrics: { n1: room, n2: room } }), NOW_MS)
+    return diagnose(nodesWith({ metrics: { n1: room, n2: room } }), NOW_MS)
   }
   expect(findings(MiB)).toEqual([])
   expect(findings(1_024)).toMatchObject([
-    { what: 'deletions are no longer retained', remedy: expect.stringMatching(`^${command}`) },
+    { what: 'deletions are no longer retained', remedy: expect.stringMatching('^quorate compact') },
   ])
 })
 
@@ -183,7 +180,7 @@ it.each([
     ['problem: the disk of n2 is slow'],
   ],
   [
-    'a member of an earlier release that stores nothing',
+    'a member that stores nothing',
     { node: { n1: seeing('n1', slow('replication', 'n2')) } },
     ['problem: n2 does not keep up with n1'],
   ],
@@ -195,7 +192,14 @@ it.each([
   ],
   [
     'failed connections, except to members that are down',
-    { node: { n1: seeing('n1', slow('connection', 'n2'), slow('connection', 'n4'), slow('connection', 'n5', 'DNS')) } },
+    {
+      node: {
+        n1: seeing('n1', slow('connection', 'n2'), slow('connection', 'n4'), {
+          ...slow('connection', 'n5'),
+          dns: true,
+        }),
+      },
+    },
     ['problem: n1 cannot connect to n2', 'problem: n1 cannot connect to n5'],
   ],
 ])('names %s', (_, situation, findings) => {
@@ -281,6 +285,11 @@ describe('identifies the cause', () => {
       ['problem: http://10.0.0.2:7700 does not respond', 'note: n2 was not examined'],
     ],
     [
+      'a port that is closed, on a node whose report another node has collected',
+      { node: { n2: { failure: gone.failure } }, metrics: { n2: { quorate_disk_free_bytes: 10 * MiB } } },
+      ['problem: http://10.0.0.2:7700 does not respond', 'problem: the disk of n2 is full'],
+    ],
+    [
       'a node that requires a token',
       { node: { n2: { status: undefined, failure: 'a valid token is needed', refusal: 'UNAUTHENTICATED' } } },
       ['problem: http://10.0.0.2:7700 responds, but did not return its status', 'note: n2 was not examined'],
@@ -289,11 +298,6 @@ describe('identifies the cause', () => {
       'a token that may not see the metrics',
       { node: { n2: { samples: undefined, unseen: [unseen('PERMISSION_DENIED')] } } },
       ['problem: n2 did not return its metrics, so its disk, certificate, load and backups were not checked'],
-    ],
-    [
-      'a release without metrics',
-      { node: { n2: { samples: undefined, unseen: [unseen('NOT_FOUND')] } } },
-      ['note: n2 does not provide metrics'],
     ],
     [
       'an address of another network, as seen from a container',
@@ -312,7 +316,14 @@ describe('identifies the cause', () => {
     ],
     [
       'an unreachable member during an upgrade',
-      { cluster: { clusterVersion: 3, members: [...away.slice(0, 2), { ...away[2], version: null, supports: null }] } },
+      {
+        cluster: {
+          members: [
+            ...['n1', 'n2'].map((name) => member(name, { supports: 10 })),
+            { ...away[2], version: null, supports: null },
+          ],
+        },
+      },
       ['problem: n3 is unreachable'],
     ],
     [
@@ -320,7 +331,11 @@ describe('identifies the cause', () => {
       { cluster: { members: ['0.10.0', '0.9.0', '0.9.0'].map((version, at) => member(`n${at + 1}`, { version })) } },
       ['note: the members run 0.9.0 and 0.10.0'],
     ],
-    ['an unfinished upgrade', { cluster: { clusterVersion: 3 } }, ['note: the upgrade is not finished']],
+    [
+      'an unfinished upgrade',
+      { cluster: { members: ['n1', 'n2', 'n3'].map((name) => member(name, { supports: 10 })) } },
+      ['note: the upgrade is not finished'],
+    ],
     [
       'a certificate that expires',
       { metrics: { n2: { quorate_tls_certificate_expiry_timestamp_seconds: NOW_MS / 1_000 + 3 * 86_400 } } },
@@ -422,9 +437,7 @@ describe('identifies the cause', () => {
   })
 
   it('of a cluster without a quorum', () => {
-    expect(
-      of({ cluster: { clusterVersion: 3 }, node: { n1: leaderless('n1'), n2: leaderless('n2'), n3: gone } }),
-    ).toEqual([
+    expect(of({ node: { n1: leaderless('n1'), n2: leaderless('n2'), n3: gone } })).toEqual([
       'problem: http://10.0.0.3:7700 does not respond',
       'note: n3 was not examined',
       'problem: there is no leader',
@@ -516,11 +529,10 @@ const busyNode = (cpuSeconds, syncs) => ({
 })
 const rowAfter = (before, now) => rowOf(now, countsOf(before, 0), countsOf(now, 2_000))
 
-it('top counts the items of batches, or the batches of an older node', () => {
+it('top counts the items of batches, and not the batches', () => {
   const batches = 'quorate_http_requests_total{route="/v1/batch",method="POST",code="OK"} 2'
   const items = 'quorate_batch_items_total{access="read"} 30\nquorate_batch_items_total{access="write"} 7'
   expect(countsOf({ samples: new MetricSamples(`${batches}\n${items}`) }, 0)).toMatchObject({ reads: 30, writes: 7 })
-  expect(countsOf({ samples: new MetricSamples(batches) }, 0)).toMatchObject({ reads: 0, writes: 2 })
 })
 
 it('top counts the calls of etcd clients, but no health checks', () => {

@@ -29,7 +29,7 @@ export { LeaseInfoAnswer, LeasesAnswer, LockInfoAnswer } from './coordination.ts
 export { DiffAnswer, HistoryAnswer, RevertAnswer } from './history.ts'
 export { LocksAnswer } from './held-locks.ts'
 export { MembersAnswer } from './members.ts'
-export { DiagnosticsAnswer } from './diagnostics.ts'
+export { DiagnosticsAnswer, ReportsAnswer } from './diagnostics.ts'
 export { PurgeAnswer, PurgeStatusAnswer } from './purge.ts'
 export * from './requests.ts'
 export { ClusterAnswer, MemberAnswer, RaiseVersionAnswer, StatusAnswer } from './status.ts'

@@ -1,7 +1,7 @@
 // The input and output types of the `doctor` checks. Each file in checks/ detects one kind of problem, and findings.ts
 // lists them. Checks are pure functions; gather.ts queries the nodes.
 import type { CallerIdentity } from '../../api/json/callers.ts'
-import type { Diagnostics, MemberDiagnostics } from '../../api/json/diagnostics.ts'
+import type { Diagnostics, MemberDiagnostics, MemberReport } from '../../api/json/diagnostics.ts'
 import type { MachineStatus } from '../../api/json/stores.ts'
 import type { ClusterStatus, MemberStatus, NodeStatus, StoreStatus } from '../../client/index.ts'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../lib/duration.ts'
@@ -13,10 +13,11 @@ import type { MetricSamples } from './samples.ts'
  * `quorate support bundle` serializes it.
  */
 export interface NodeReport {
+  /** The URL that has failed, or else the one that has returned this report. */
   readonly endpoint: string
   /** The endpoint was discovered from a member's advertised URL, not given by the user. */
   readonly isAdvertised?: true
-  /** Why the status request failed. */
+  /** Why the status request failed. Another node may have collected the other fields nevertheless. */
   readonly failure?: string
   readonly hasExpiredCertificate?: true
   /** The error code, if the node responded but rejected the status request. */
@@ -24,9 +25,11 @@ export interface NodeReport {
   readonly status?: NodeStatus
   readonly cluster?: ClusterStatus
   /** The metrics in Prometheus text format. */
-  readonly metrics?: string
+  readonly metrics?: string | undefined
   readonly samples?: MetricSamples
-  readonly diagnostics?: Diagnostics
+  readonly diagnostics?: Diagnostics | undefined
+  readonly roundTripsMs?: MemberReport['roundTripsMs'] | undefined
+  readonly zoneObstacles?: MemberReport['zoneObstacles']
   /** The failing readiness checks and their reasons. */
   readonly unready?: Readonly<Record<string, string>>
   /** How far the node's clock is ahead of the local clock. */
@@ -42,7 +45,7 @@ export interface MissingSection {
   readonly reason: string
 }
 
-/** A section is missing because a load balancer returned only those of other nodes. */
+/** A section is missing because the response came from another node, or did not name its node. */
 export const OTHER_NODE = 'OTHER_NODE'
 
 /**

@@ -112,6 +112,7 @@ export const REQUESTS = [
   ['see the status', ['GET', '/v1/status'], []],
   ['list the callers', ['GET', '/v1/clients'], [{ cluster: ['status'] }]],
   ['see the largest holders', ['GET', '/v1/diagnostics'], [{ cluster: ['status'] }]],
+  ['read the reports of all members', ['GET', '/v1/reports'], [{ cluster: ['status'] }]],
   ['read the metrics', ['GET', '/metrics'], [{ cluster: ['metrics', 'status'] }]],
   ['compact', ['POST', '/v1/compact', { body: { revision: 1 } }], [ADMIN]],
   ['advance the revision', ['POST', '/v1/revision', { body: { revision: 1 } }], [ADMIN]],

@@ -6,7 +6,6 @@ import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { run } from '../../cli/data-harness.ts'
 import { directoryWith } from '../../mapreduce/temp-directory.ts'
 import { RealCluster } from '../../support/real-cluster.ts'
-import { unpackRelease } from '../../support/releases.ts'
 
 async function prepare(options) {
   const authority = await CertificateAuthority.create('Test')
@@ -41,17 +40,4 @@ it('even the weakest member reports the differences, and the strictest TLS setti
   const { stdout, stderr } = await quorate('member', 'add', 'n3', '--endpoints', n2.url)
   expect(String(stdout)).toContain(STRICT)
   expect(stderr).not.toContain('note')
-})
-
-it('if the members do not report their settings, a new one requires what the command itself has used', async () => {
-  const { cluster, strict, credentials } = await prepare({
-    nodes: 1,
-    bin: await unpackRelease('0.9.0', directoryWith()),
-  })
-  await cluster.nodes[0].start(strict).ready()
-  const connection = ['--endpoints', cluster.urls[0].replace('http:', 'https:'), ...credentials]
-  await quorate('put', 'bootstrapped', 'yes', connection)
-  const { stdout, stderr } = await quorate('member', 'add', 'n2', connection)
-  expect(String(stdout)).toContain(STRICT)
-  expect(stderr).toContain('not all members reported their TLS settings')
 })

@@ -4,7 +4,6 @@ import { startNode } from '../../../src/index.ts'
 import { run } from '../../cli/data-harness.ts'
 import { directoryWith } from '../../mapreduce/temp-directory.ts'
 import { until } from '../../support/real-cluster.ts'
-import { unpackRelease } from '../../support/releases.ts'
 import { StoreCluster } from '../../support/store-cluster.ts'
 
 async function quorate(cluster, ...args) {
@@ -12,8 +11,6 @@ async function quorate(cluster, ...args) {
   const { stdout, stderr, exitCode } = await run([...args, '--endpoints', endpoints, '--timeout', '30s'])
   return { stdout: String(stdout), stderr, exitCode }
 }
-
-const zonesIn = ({ members }) => members.map(({ zone = '?' }) => zone).join('')
 
 describe('five machines in three zones, with tests that run in order', () => {
   let cluster: StoreCluster
@@ -83,21 +80,22 @@ it('without zones, a new store that tolerates fewer failures than main causes a 
   expect([exitCode, stderr]).toEqual([0, expect.stringContaining('fewer failed machines (0) than main (1)')])
 })
 
-it('a member of 0.12.0 ignores the variables, and the others know their zones even while it leads', async () => {
+it('doctor says why the leader is not in a preferred zone, and a new member gets the same list', async () => {
   const cluster = await StoreCluster.create({ nodes: 3 })
   onTestFinished(() => cluster.close())
-  const [n1, n2, old] = cluster.machines
-  old.bin = await unpackRelease('0.12.0', directoryWith())
-  for (const [at, node] of [n1, n2, old].entries())
-    node.start([], { QUORATE_ZONE: 'abc'[at], QUORATE_LEADER_ZONES: 'a, b' })
-  await cluster.startAll()
+  for (const [at, node] of cluster.machines.entries())
+    node.start(at === 1 ? ['--space-reserve', '1024GiB'] : [], {
+      QUORATE_ZONE: 'abc'[at],
+      QUORATE_LEADER_ZONES: 'd, b, a',
+    })
   await until('n1 leads', async () => (await quorate(cluster, 'transfer-leader', 'n1')).exitCode === 0)
-  expect((await quorate(cluster, 'member', 'list')).stdout).toContain(
-    'may stop the cluster, because no zone is known for n3',
+  expect(JSON.parse((await quorate(cluster, 'doctor', '--json')).stdout)).toContainEqual(
+    expect.objectContaining({
+      what: 'the leader n1 is not in the preferred zone d or b',
+      why: 'zone d has no voter; n2 is low on disk space',
+    }),
   )
-  expect((await quorate(cluster, 'member', 'add', 'n4')).stdout).toContain('--leader-zones a,b')
-  await until('n3 leads', async () => (await quorate(cluster, 'transfer-leader', 'n3')).exitCode === 0)
-  expect(zonesIn({ members: (await cluster.list(n2)).machines })).toBe('ab?')
+  expect((await quorate(cluster, 'member', 'add', 'n4')).stdout).toContain('--leader-zones d,b,a')
 })
 
 it.each(['main', 'worker'])('an embedded node in the %s thread accepts both settings', async (thread) => {

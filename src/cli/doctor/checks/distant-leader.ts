@@ -1,7 +1,7 @@
 // Detects a leader that needs much longer than another voter to reach a majority, which every write waits for.
 import type { MemberStatus } from '../../../client/index.ts'
 import { votersOf } from '../../cluster/zone-warnings.ts'
-import { everyMemberOf, nameOf, note, type DoctorCheck } from '../check.ts'
+import { nameOf, note, type DoctorCheck } from '../check.ts'
 import { syncOf } from './disks.ts'
 import { delayOf } from './load.ts'
 
@@ -16,9 +16,7 @@ export const distantLeader: DoctorCheck = ({ answering, cluster }) => {
   const reportOf = ({ name }: MemberStatus) => answering.find((node) => nameOf(node) === name)
   // Without the leader's metrics, a lack of CPU time cannot be told from distance.
   if (leader === undefined || reportOf(leader)?.samples === undefined) return []
-  const measured = (from: MemberStatus, to: MemberStatus): number =>
-    everyMemberOf([reportOf(from) ?? []].flat()).find(({ name }) => name === from.name)?.roundTripsMs?.[to.name] ??
-    Infinity
+  const measured = (from: MemberStatus, to: MemberStatus): number => reportOf(from)?.roundTripsMs?.[to.name] ?? Infinity
   const linkMs = (a: MemberStatus, b: MemberStatus): number => (a === b ? 0 : Math.min(measured(a, b), measured(b, a)))
   const busyMs = (voter: MemberStatus): number => DELAYS_PER_PING * 1_000 * delayOf(reportOf(voter) ?? { endpoint: '' })
   const majorityMs = (timeTo: (voter: MemberStatus) => number): number =>

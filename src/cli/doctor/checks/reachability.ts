@@ -43,11 +43,11 @@ export function withoutAnyNode(view: Pick<DiagnosisInput, 'nodes' | 'nowMs' | 'o
 /** Skips members that the leader cannot reach either, because the `members` check reports them. */
 export const reachability: DoctorCheck = ({ nodes, cluster }) =>
   nodes
-    .filter(({ status, refusal, endpoint }) => {
+    .filter(({ failure, refusal, endpoint }) => {
       const member = cluster?.members.find(({ url }) => isSameEndpoint(url, endpoint))
-      return status === undefined && refusal === undefined && member?.reachable !== false
+      return failure !== undefined && refusal === undefined && member?.reachable !== false
     })
-    .map(({ endpoint, isAdvertised, hasExpiredCertificate, failure = 'the request timed out' }) => {
+    .map(({ endpoint, isAdvertised, hasExpiredCertificate, failure = '' }) => {
       const runs = cluster?.members.find(({ url, reachable }) => isSameEndpoint(url, endpoint) && reachable === true)
       // This is normal for a node in a container or behind a proxy.
       const isElsewhere = isAdvertised === true && runs !== undefined

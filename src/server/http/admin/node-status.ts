@@ -1,11 +1,11 @@
 // Routes that describe the node and its cluster: status, members, metrics, health checks and version.
 import { QuorateError } from '../../../api/errors.ts'
-import { withoutDetails } from '../../../api/json/diagnostics.ts'
+import { withoutDetails, type Diagnostics, type ResourceUsage } from '../../../api/json/diagnostics.ts'
 import { lacksOnlySpace, type HealthReport } from '../../../api/json/status.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { memberUrl } from '../../../api/member-url.ts'
 import { localUrl } from '../connections/local-url.ts'
-import type { EndpointCall, MetricsText } from '../context.ts'
+import type { EndpointCall, HttpContext, MetricsText } from '../context.ts'
 import { endpoint, type SchemaName } from '../endpoint.ts'
 import * as param from '../parsing/parameters.ts'
 import { flag, isTrue, limitOf } from '../parsing/query.ts'
@@ -57,20 +57,30 @@ export const statusEndpoints = [
       'List the largest holders of leases, watches and connections, the accounts whose tokens expire soon, and the settings, faults, failed requests and warnings of each member',
     permission: 'status',
     responses: { 200: 'DiagnosticsAnswer' },
-    handle({ context: { connections, services }, responder, request, reply }) {
+    handle({ context, responder, request, reply }) {
       const node = responder.nodeFor(request)
       const found = node.diagnostics()
-      const watching = connections?.watches.usage() ?? found.watches
-      const isFuller = watching.used / watching.limit > found.watches.used / found.watches.limit
-      const own = {
-        ...found,
-        watches: isFuller ? watching : found.watches,
-        connections: connections?.usage((socket) => responder.clientOf(socket)),
-      }
+      const own = { ...found, ...clientUsage(context, found.watches) }
       // A member that is down should not cause a report of a slow request.
       request.record.isWaiting = true
-      responder.whenResolved(request, reply, Promise.resolve(services.memberDiagnostics?.()), (members) =>
+      responder.whenResolved(request, reply, Promise.resolve(context.services.memberDiagnostics?.()), (members) =>
         responder.json(reply, 200, { ...own, members: node.client().seesAll ? members : members?.map(withoutDetails) }),
+      )
+    },
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/v1/reports',
+    operationId: 'listReports',
+    summary: 'Read the status, readiness and metrics of all members',
+    permission: 'status',
+    responses: { 200: 'ReportsAnswer' },
+    errors: [404],
+    handle({ context: { services }, responder, request, reply }) {
+      if (services.memberReports === undefined) throw new QuorateError('NOT_FOUND', 'This node collects no reports.')
+      request.record.isWaiting = true
+      responder.whenResolved(request, reply, services.memberReports(), (reports) =>
+        responder.jsonStream(reply, 200, jsonChunks({ reports })),
       )
     },
   }),
@@ -171,6 +181,23 @@ export const statusEndpoints = [
   }),
 ]
 
+export type ClientUsage = Pick<Diagnostics, 'watches' | 'connections'>
+
+/** Replaces the node's `watches` by the connections that they occupy, if those are closer to their limit. */
+export function clientUsage({ connections, responder }: HttpContext, watches: ResourceUsage): ClientUsage {
+  if (connections === undefined) return { watches }
+  const watching = connections.watches.usage()
+  const isFuller = watching.used / watching.limit > watches.used / watches.limit
+  return {
+    watches: isFuller ? watching : watches,
+    connections: connections.usage((socket) => responder.clientOf(socket)),
+  }
+}
+
+export const httpReadiness = ({ responder }: HttpContext): HealthReport['checks'] => ({
+  http: responder.isLeaving ? 'shutting down' : 'ok',
+})
+
 /**
  * As in etcd, `serializable=true` does not require a leader, `exclude=NOSPACE` ignores a full disk, and unknown
  * parameters are ignored. A probe with `stores` therefore also passes on releases that do not know it.
@@ -198,7 +225,7 @@ function sendReadiness(call: EndpointCall): void {
   const { stores } = call.context.services
   const report = responder.node.readiness()
   const own = {
-    http: responder.isLeaving ? 'shutting down' : 'ok',
+    ...httpReadiness(call.context),
     ...(flag(query, 'stores') && { stores: stores?.startupCheck() ?? 'ok' }),
   }
   const ok = report.ok && Object.values(own).every((state) => state === 'ok')

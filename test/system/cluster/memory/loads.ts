@@ -98,7 +98,7 @@ export const ROUTE_LOADS = {
     'GET',
     `/ /health /livez /readyz /version /metrics /ui/{file} /v1/openapi.json /v1/status /v1/cluster /v1/digest /v1/diagnostics
     /v1/backup /v1/purge /v1/auth /v1/auth/self /v1/stores /v1/stores/{store} /v1/leases /v1/locks /v1/locks/{name}
-    /v1/elections/{name} /v1/clients`,
+    /v1/elections/{name} /v1/clients /v1/reports`,
   ),
   ...emptyRoutes('PUT', '/v1/kv/{key} /v1/stores/{store}'),
   ...emptyRoutes(
