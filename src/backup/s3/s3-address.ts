@@ -1,14 +1,7 @@
-// Resolves the URL of a bucket, in path style or virtual-hosted style, and follows redirects.
+// Parses the URLs of a bucket. It does not load the AWS SDK.
 import { withoutSecrets } from '../../lib/secrets.ts'
-import { ArchiveError } from '../format/errors.ts'
-import { regionOf, textsOf, type S3Response } from './s3-response.ts'
 import { parseUrl } from '../../lib/url.ts'
-
-export interface BucketAddress {
-  /** The bucket's URL, without a trailing slash. */
-  readonly url: string
-  readonly region: string
-}
+import { ArchiveError } from '../format/errors.ts'
 
 /** More permissive than the current AWS naming rules, because existing buckets may not follow them. */
 const URL_FORM = /^s3:\/\/([\w.-]{3,255})(?:\/(.*))?$/
@@ -24,70 +17,20 @@ export function parseBucketUrl(url: string): { readonly bucket: string; readonly
   return { bucket, prefix: prefix === '' ? '' : `${prefix.replace(/\/+$/, '')}/` }
 }
 
-const PARTITION_DOMAINS: Readonly<Record<string, string>> = { cn: 'amazonaws.com.cn', eusc: 'amazonaws.eu' }
-
-/** The isolated partitions need an explicit endpoint. */
-export const awsDomain = (region: string): string => PARTITION_DOMAINS[region.split('-')[0]!] ?? 'amazonaws.com'
-
 /**
- * @param endpoint The URL of the service, or undefined for AWS. The URL of the bucket itself is also accepted, because
- * many providers display that one.
+ * Returns the HTTP URL of a bucket, without a trailing slash.
+ *
+ * @param endpoint The URL of the service. The URL of the bucket itself is also accepted, because many providers display
+ * that one.
  */
-export function bucketAddress(bucket: string, region: string, endpoint: string | undefined): BucketAddress {
-  if (endpoint === undefined) return { url: `https://s3.${region}.${awsDomain(region)}/${bucket}`, region }
-  if (!/^https?:\/\//.test(endpoint) || parseUrl(endpoint) === undefined)
+export function bucketEndpointOf(bucket: string, endpoint: string): string {
+  const parsed = /^https?:\/\//.test(endpoint) ? parseUrl(endpoint) : undefined
+  if (parsed === undefined)
     throw new ArchiveError(
       'BAD_PLACE',
       `the endpoint ${withoutSecrets(endpoint)} must be a URL such as https://s3.example.com`,
     )
-  const url = endpoint.replace(/\/+$/, '')
-  const isOfBucket = new URL(url).hostname.startsWith(`${bucket.toLowerCase()}.`) || url.endsWith(`/${bucket}`)
-  return { url: isOfBucket ? url : `${url}/${bucket}`, region }
-}
-
-const REDIRECT_STATUSES: ReadonlySet<number> = new Set([301, 307, 308])
-
-interface SentRequest {
-  readonly bucket: string
-  /** The configured endpoint. */
-  readonly endpoint: string | undefined
-  readonly url: string
-  readonly at: BucketAddress
-}
-
-/** Returns the bucket address that a response indicates, or undefined if it is the current one. */
-export function correctedAddress(
-  response: S3Response,
-  { bucket, endpoint, url, at }: SentRequest,
-): BucketAddress | undefined {
-  const region = regionOf(response) ?? at.region
-  if (endpoint === undefined && region !== at.region) return bucketAddress(bucket, region, undefined)
-  const next = REDIRECT_STATUSES.has(response.status) ? redirected(response, { bucket, url, at }) : undefined
-  const changed = { url: next !== undefined && isSameService(at.url, next) ? next : at.url, region }
-  return changed.url === at.url && changed.region === at.region ? undefined : changed
-}
-
-/** Returns the last two labels of a host name, or an IP address unchanged. */
-const domainOf = (host: string): string => (/[a-z]$/.test(host) ? host.split('.').slice(-2).join('.') : host)
-
-/** Signed requests and backups are never redirected to another domain, or from HTTPS to HTTP. */
-function isSameService(from: string, to: string): boolean {
-  const [{ protocol, hostname: a }, { protocol: next, hostname: b }] = [new URL(from), new URL(to)]
-  return (protocol !== 'https:' || next === protocol) && domainOf(a) === domainOf(b)
-}
-
-function redirected(
-  { headers, body }: S3Response,
-  { bucket, url, at }: Omit<SentRequest, 'endpoint'>,
-): string | undefined {
-  const { location } = headers
-  if (typeof location === 'string' && parseUrl(location, url) !== undefined) {
-    const to = new URL(location, url)
-    const object = url.slice(at.url.length)
-    const path = to.pathname.split('/').slice(0, object === '' ? undefined : 1 - object.split('/').length)
-    return `${to.origin}${path.join('/')}`.replace(/\/+$/, '')
-  }
-  const [host] = textsOf(body.toString(), 'Endpoint')
-  if (host === undefined || parseUrl(`https://${host}`) === undefined) return undefined
-  return bucketAddress(bucket, at.region, `${new URL(url).protocol}//${host}`).url
+  const url = parsed.origin + parsed.pathname.replace(/\/+$/, '')
+  const isOfBucket = parsed.hostname.startsWith(`${bucket.toLowerCase()}.`) || url.endsWith(`/${bucket}`)
+  return isOfBucket ? url : `${url}/${bucket}`
 }

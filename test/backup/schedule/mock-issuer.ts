@@ -9,7 +9,7 @@ import { onTestFinished } from 'vitest'
 import { KEYS, type Fault, type MockS3 } from './mock-s3.ts'
 import { temporaryDirectory } from './test-source.ts'
 
-export const ROLE_ARN = 'arn:aws:iam::123456789012:role/backups'
+const ROLE_ARN = 'arn:aws:iam::123456789012:role/backups'
 const LIFETIME_MS = 3_600_000
 const AGENT_PATH = '/v1/credentials'
 
@@ -18,8 +18,7 @@ export class MockIssuer {
   /** Applies to every request until it is cleared. */
   fault: Fault | undefined
   requests = 0
-  /** How far the mock's clock is ahead. */
-  aheadMs = 0
+  accessKeyId = KEYS.accessKeyId
   /** Keeps earlier credentials valid, as several processes need. */
   reusesCredentials = false
   token = ''
@@ -62,7 +61,7 @@ export class MockIssuer {
 
   #serve(request: IncomingMessage, response: ServerResponse, form: URLSearchParams): void {
     this.requests++
-    const nowMs = Date.now() + this.aheadMs
+    const nowMs = Date.now()
     response.setHeader('Date', new Date(nowMs).toUTCString())
     if (this.fault?.(request, response) === 'served') return
     const isAgent = request.method === 'GET' && request.url === AGENT_PATH
@@ -75,7 +74,7 @@ export class MockIssuer {
     }
     if (!this.reusesCredentials) this.#s3.sessionToken = `session-${this.requests}`
     const Expiration = new Date(nowMs + LIFETIME_MS).toISOString()
-    const keys = { AccessKeyId: KEYS.accessKeyId, SecretAccessKey: KEYS.secretAccessKey, Expiration }
+    const keys = { AccessKeyId: this.accessKeyId, SecretAccessKey: KEYS.secretAccessKey, Expiration }
     const Credentials = { ...keys, SessionToken: this.#s3.sessionToken }
     response.end(
       isAgent

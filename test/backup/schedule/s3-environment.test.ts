@@ -1,9 +1,10 @@
 // Tests S3 configuration from the AWS environment variables and credentials file. Only files created by the test are
 // read.
-import { rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openBucket } from '../../../src/backup/s3/s3-environment.ts'
+import { S3Backend } from '../../../src/backup/s3/s3-backend.ts'
+import { stubAwsEnvironment } from './aws-environment.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
 import { temporaryDirectory } from './test-source.ts'
 
@@ -19,7 +20,8 @@ async function environment(more = {}) {
     AWS_ENDPOINT_URL: mock.endpoint,
     ...more,
   }
-  return { mock, file, open: (options = {}) => openBucket({ url: 's3://backups/q', ...options }, env) }
+  stubAwsEnvironment(env)
+  return { mock, file, open: (options = {}) => new S3Backend({ url: 's3://backups/q', pauseMs: 1, ...options }) }
 }
 
 const section = (name, token) =>
@@ -29,7 +31,7 @@ test('picks up changes to the credentials file at run time', async () => {
   const { mock, file, open } = await environment({ AWS_PROFILE: 'backup' })
   writeFileSync(file, `# made by a tool\n${section('default', 'other')}\n${section('backup', 'first')}`)
   mock.sessionToken = 'first'
-  const backend = await open()
+  const backend = open()
   await backend.put('a', CONTENT)
   mock.sessionToken = 'second'
   writeFileSync(file, section('backup', 'second'))
@@ -39,16 +41,15 @@ test('picks up changes to the credentials file at run time', async () => {
 test.each(['utf8', 'utf16le'])('reads a credentials file in %s with a byte-order mark', async (encoding) => {
   const { file, open } = await environment()
   writeFileSync(file, `\ufeff${section('default', sessionToken)}`, encoding)
-  const backend = await open()
+  const backend = open()
   await backend.put('a', CONTENT)
   expect(await backend.get('a')).toEqual(CONTENT)
 })
 
 test('a node starts before the credentials file exists', async () => {
   const { file, open } = await environment()
-  const notices = []
-  const backend = await open({ onNotice: (text) => notices.push(text) })
-  expect(notices).toEqual([expect.stringContaining('no S3 credentials found')])
+  const backend = open()
+  await expect(backend.put('a', CONTENT)).rejects.toMatchObject({ code: 'NO_KEYS' })
   writeFileSync(file, section('default', sessionToken))
   await backend.put('a', CONTENT)
 })
@@ -60,22 +61,42 @@ test('flags override S3-specific variables, which override general variables and
     AWS_SESSION_TOKEN: sessionToken,
   }
   const other = await MockS3.start()
-  const { mock, file, open } = await environment({ ...keys, AWS_ENDPOINT_URL_S3: other.endpoint })
+  const { mock, file, open } = await environment({
+    ...keys,
+    AWS_PROFILE: 'default',
+    AWS_ENDPOINT_URL_S3: other.endpoint,
+  })
   writeFileSync(file, section('default', 'other'))
-  await (await open()).put('a', CONTENT)
+  await open().put('a', CONTENT)
   expect([mock.requests, other.requests]).toEqual([0, 1])
-  await (await open({ endpoint: mock.endpoint })).put('a', CONTENT)
+  await open({ endpoint: mock.endpoint }).put('a', CONTENT)
   expect([mock.requests, other.requests]).toEqual([1, 1])
 })
 
 test('without credentials, the error says where they are expected', async () => {
   const { mock, file, open } = await environment()
-  await expect(open()).rejects.toMatchObject({
-    code: 'NO_KEYS',
-    message: expect.stringMatching(/AWS_ACCESS_KEY_ID .*credentials, which does not exist/),
-  })
   writeFileSync(file, '[default]\naws_access_key_id = only\n')
-  await expect(open()).rejects.toThrow('which has no credentials for the profile default')
-  rmSync(file)
+  await expect(open().folders()).rejects.toMatchObject({
+    code: 'NO_KEYS',
+    message: expect.stringMatching(/AWS_ACCESS_KEY_ID .*AWS_SHARED_CREDENTIALS_FILE/),
+  })
   expect(mock.requests).toBe(0)
+})
+
+test('reports a credentials file that cannot be read', async () => {
+  const { file, open } = await environment()
+  mkdirSync(file)
+  await expect(open().folders()).rejects.toThrow('cannot be read: EISDIR')
+})
+
+test('runs the credential_process of a profile', async () => {
+  const directory = temporaryDirectory()
+  const config = join(directory, 'config')
+  const helper = join(directory, 'helper.cjs')
+  const keys = { Version: 1, AccessKeyId: accessKeyId, SecretAccessKey: secretAccessKey, SessionToken: sessionToken }
+  writeFileSync(helper, `console.log('${JSON.stringify(keys)}')`)
+  writeFileSync(config, `[profile backup]\ncredential_process = "${process.execPath}" "${helper}"\n`)
+  const { mock, open } = await environment({ AWS_CONFIG_FILE: config, AWS_PROFILE: 'backup' })
+  await open().put('a', CONTENT)
+  expect(mock.objects.size).toBe(1)
 })
