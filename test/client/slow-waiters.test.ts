@@ -75,34 +75,28 @@ test.each(LOCKS)('a %s whose reads never succeed keeps its position, and is acqu
   await Promise.all([blind, second])
 })
 
-const BLIND_CASES = Object.keys(KINDS).map((kind) => [kind, 'are lost', silence])
-const pending = problemResponse('UPGRADE_PENDING', 409)
-BLIND_CASES.push(['lock', 'need an upgrade', pending])
-
-test.each(BLIND_CASES)(
-  'a %s whose reads fail, and whose claims %s, does not block the queue',
-  async (kind, _, fail) => {
-    const world = await recordedClient()
-    const held = await KINDS[kind](world.other, {})
-    world.intercept = ({ request, what }) =>
-      request.method === 'GET' ? silence(request) : what === 'lease-claim' ? fail(request) : undefined
-    world.openStream = silence
-    const abort = new AbortController()
-    const blind = codeOf(KINDS[kind](world.client, { signal: abort.signal, onProblem() {} }))
-    await advance(world, 1_000)
-    let isAcquired = false
-    void KINDS[kind](world.other, {}).then(() => (isAcquired = true))
-    await advance(world, 1_000)
-    await release(held)
-    await advance(world, 14_000)
-    // The waiter behind a permit passes it over sooner.
-    expect(isAcquired).toBe(kind === 'permit')
-    await advance(world, 19_000)
-    expect(isAcquired).toBe(true)
-    abort.abort()
-    expect(await world.settle(blind)).toMatch(/^ABORTED/)
-  },
-)
+test.each(Object.keys(KINDS))('a %s whose reads and claims fail leaves the queue, and joins again', async (kind) => {
+  const world = await recordedClient()
+  const held = await KINDS[kind](world.other, {})
+  world.intercept = ({ request, what }) =>
+    request.method === 'GET' || what === 'lease-claim' ? silence(request) : undefined
+  const { openStream } = world
+  world.openStream = silence
+  const blind = KINDS[kind](world.client, { onProblem() {} })
+  await advance(world, 1_000)
+  let next
+  void KINDS[kind](world.other, {}).then((acquired) => (next = acquired))
+  await advance(world, 1_000)
+  await release(held)
+  await advance(world, 14_000)
+  expect(next).toBeUndefined()
+  await advance(world, 19_000)
+  expect(next).toBeDefined()
+  Object.assign(world, { intercept: () => undefined, openStream })
+  await advance(world, 15_000)
+  await release(next)
+  expect((await world.settle(blind)).signal.aborted).toBe(false)
+})
 
 test('a waiter keeps its timeout through an outage that its renewals share', async () => {
   const world = await recordedClient()
@@ -167,19 +161,6 @@ test('a waiter that gives up says that it may still be queued if it cannot leave
   expect(error).toMatchObject({ code: 'LOCKED', outcome: 'unknown' })
   expect(error.message).toMatch(/^lock was rejected: the lock "l" [^;]*; the request may still be in the queue[^;]*$/)
   world.intercept = () => undefined
-})
-
-test('a waiter polls a node that rejects long polls, and claims its turn only once it has come', async () => {
-  const world = await recordedClient()
-  const held = await world.other.lock('l')
-  const rejection = problemResponse('BAD_PARAMETER', 400)
-  world.intercept = (sent) => (isLongPoll(sent) ? rejection(sent.request) : undefined)
-  const waiting = world.client.lock('l', { ttlMs: 600_000 })
-  await advance(world, 3_000)
-  expect([world.sent.filter(isLongPoll).length, world.sizesOf('lease-claim')]).toEqual([1, []])
-  await release(held)
-  await world.settle(waiting)
-  expect(world.sizesOf('lease-claim')).toEqual([1])
 })
 
 test('a waiter keeps its long polls after one of them has failed', async () => {

@@ -1,7 +1,7 @@
 // Generates the commands other than single-key puts, deletes and reads: transactions, ranges, counters, leases, locks,
 // fenced writes and compaction. Where possible, a command carries a unique marker that identifies it in the log.
 import type { CommandResult } from '../../../src/api/command-results.ts'
-import { HISTORY_VERSION } from '../../../src/api/cluster-version.ts'
+import { SINCE } from '../../../src/api/replay-rules.ts'
 import {
   NO_CONDITION,
   type ClientCommand,
@@ -79,7 +79,7 @@ export class CommandMix {
     if (at < 86) return this.#lock()
     if (at < 92) return this.#unlock()
     if (at < 98) return this.#fenced()
-    const sparesPasts = this.#version() >= HISTORY_VERSION && this.#prng.chance(3, 4) ? true : undefined
+    const sparesPasts = this.#version() >= SINCE.history && this.#prng.chance(3, 4) ? true : undefined
     const command = { op: 'compact', revision: this.#someRevision(), keepsVersions: sparesPasts } as const
     return { command, isUnique: false, isAcquired: false }
   }

@@ -1,6 +1,7 @@
 // Checks the cluster version in the log. It never decreases, no write or membership change precedes the version that it
 // needs, and an upgraded node proposes no client write below the minimum version.
-import { CLUSTER_VERSION_MIN, MEMBERSHIP_VERSION } from '../../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
+import { SINCE } from '../../../src/api/replay-rules.ts'
 import { decodeEntry } from '../../../src/api/codec/command-codec.ts'
 import type { GroupTag } from '../../../src/api/log-entries.ts'
 import type { KvMeta } from '../../../src/kv/types.ts'
@@ -38,7 +39,7 @@ export class VersionChecker {
   onEntry({ index, term, kind, data }: LogEntry): void {
     this.#lastTerm = Math.max(this.#lastTerm, term)
     const version = this.#before(index)
-    if (kind === 'configuration' && version < MEMBERSHIP_VERSION)
+    if (kind === 'configuration' && version < SINCE.membership)
       this.#world.violate(`entry ${index} of term ${term} changes members at cluster version ${version}`)
     if (kind !== 'normal') return
     for (const { tag, commands } of decodeEntry(data).groups) {

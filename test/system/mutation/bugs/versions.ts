@@ -10,7 +10,7 @@ export const VERSION_BUGS: readonly Bug[] = [
     id: 'V1',
     what: 'the cluster version is raised although a connected member runs the older release',
     patches: [src('node/cluster/upgrade.ts', 'hello === undefined || supportOf(hello) < to', 'hello === undefined')],
-    suites: ['test/node/upgrade.test.ts'],
+    suites: ['test/node/upgrade.isolated.test.ts'],
   },
   {
     id: 'V2',
@@ -22,7 +22,7 @@ export const VERSION_BUGS: readonly Bug[] = [
         "if (command.op !== 'nothing') return since\n",
       ),
     ],
-    suites: ['test/node/upgrade.test.ts'],
+    suites: ['test/node/upgrade.isolated.test.ts'],
   },
   {
     id: 'V3',
@@ -34,7 +34,7 @@ export const VERSION_BUGS: readonly Bug[] = [
         'supportOf(peer) >= 1',
       ),
     ],
-    suites: ['test/node/upgrade.test.ts'],
+    suites: ['test/node/upgrade.isolated.test.ts'],
   },
   {
     id: 'V4',
@@ -42,7 +42,7 @@ export const VERSION_BUGS: readonly Bug[] = [
     patches: [
       src('node/cluster/upgrade.ts', 'raft.isLeader && raft.term === this.#proposal.term ?', 'raft.isLeader ?'),
     ],
-    suites: ['test/node/upgrade.test.ts'],
+    suites: ['test/node/upgrade.isolated.test.ts'],
   },
   {
     id: 'V5',

@@ -1,24 +1,28 @@
 // Cluster upgrades, with the other members faked by their hellos: which peers and commands are rejected, and when the
-// cluster version is raised.
-import { beforeEach, describe, expect, it } from 'vitest'
-import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
+// cluster version is raised. The node pretends to have a version above the minimum, which `append` needs.
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../src/api/cluster-version.ts'
 import { NO_CONDITION, type ClientCommand, type Command } from '../../src/api/commands.ts'
 import { Upgrade, type UpgradeParts } from '../../src/node/cluster/upgrade.ts'
 import type { ForwardResponse, PeerHello } from '../../src/node/ports.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
-const OLD = { version: '0.1.0' }
-const NEW = { version: '0.2.0', clusterVersionMax: CLUSTER_VERSION_MAX }
+vi.mock('../../src/api/cluster-version.ts', () => ({ CLUSTER_VERSION_MIN: 9, CLUSTER_VERSION_MAX: 10 }))
+vi.mock('../../src/api/replay-rules.ts', async (original) => ({ SINCE: { ...(await original()).SINCE, append: 10 } }))
+
+const OLD = { version: '0.13.0', clusterVersionMax: CLUSTER_VERSION_MIN }
+const NEW = { version: '1.0.0', clusterVersionMax: CLUSTER_VERSION_MAX }
 
 class Bench {
   readonly clock = new VirtualClock()
   readonly raft = { isLeader: true, leaderId: 'n1' as string | undefined, term: 3 }
-  readonly meta = { clusterVersion: 1, term: 3 }
+  readonly meta = { clusterVersion: CLUSTER_VERSION_MIN, term: 3 }
   readonly configuration = {}
   readonly hellos = new Map<string, PeerHello>()
   readonly proposed: Command[] = []
   /** The response to each proposal. */
   readonly answers: ((response: ForwardResponse) => void)[] = []
+  readonly requestMinimum = vi.fn(async () => {})
   options: UpgradeParts['options'] = { mode: 'manual', foundedVersion: 1 }
 
   upgrade(names = ['n1', 'n2', 'n3']): Upgrade {
@@ -31,6 +35,7 @@ class Bench {
       transport: { hello: (id) => this.hellos.get(id) },
       clock: this.clock,
       logger: { debug() {}, info() {}, warn() {}, error() {} },
+      requestMinimum: this.requestMinimum,
       propose: (command, response) => {
         this.proposed.push(command)
         this.answers.push(response)
@@ -55,14 +60,6 @@ const RAISE = { op: 'raise-version', version: CLUSTER_VERSION_MAX }
 const sweep = (upgrade: Upgrade, times = 20): void => {
   for (let time = 0; time < times; time++) upgrade.sweep()
 }
-
-it('the older release is rejected as soon as a membership change is in the log', () => {
-  const upgrade = fixture.upgrade()
-  const old = fixture.runs('n3', OLD)
-  expect(upgrade.admits(old)).toBe(true)
-  Object.assign(fixture.raft, { hasConfigurationEntry: true })
-  expect(upgrade.admits(old)).toBe(false)
-})
 
 describe('a requested raise', () => {
   it('completes when the entry is applied, after which there is nothing left to raise', async () => {
@@ -93,7 +90,7 @@ describe('a requested raise', () => {
       (b) => b.runs('n2', OLD),
       [],
       'CONFLICT',
-      /cannot be finished: n2 runs release 0\.1\.0: upgrade it\.$/,
+      /cannot be finished: n2 runs release 0\.13\.0: upgrade it\.$/,
     ],
     [
       'with a member away',
@@ -102,13 +99,13 @@ describe('a requested raise', () => {
       'CONFLICT',
       /n3 cannot be reached: start it .*\(--without n3\)/,
     ],
-    ['without a stranger', () => {}, [2, ['n9']], 'MEMBER_NOT_FOUND', /no member named n9\.$/],
-    ['without a running member', (b) => b.runs('n2', OLD), [2, ['n2']], 'CONFLICT', /^n2 is running/],
-    ['without the leader', () => {}, [2, ['n1']], 'CONFLICT', /^n1 is running/],
+    ['without a stranger', () => {}, [10, ['n9']], 'MEMBER_NOT_FOUND', /no member named n9\.$/],
+    ['without a running member', (b) => b.runs('n2', OLD), [10, ['n2']], 'CONFLICT', /^n2 is running/],
+    ['without the leader', () => {}, [10, ['n1']], 'CONFLICT', /^n1 is running/],
     [
       'without a majority',
       (b) => b.hellos.clear(),
-      [2, ['n2', 'n3']],
+      [10, ['n2', 'n3']],
       'CONFLICT',
       /no majority of the members supports/,
     ],
@@ -142,23 +139,33 @@ describe('a requested raise', () => {
 describe('the leader raises the version automatically', () => {
   const FOUNDED_NEW = { ...NEW, foundedVersion: CLUSTER_VERSION_MAX }
 
-  it.each<[string, boolean, UpgradeParts['options'], Partial<PeerHello>]>([
-    [
-      'if all data directories were made by the new release',
-      true,
-      { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX },
-      FOUNDED_NEW,
-    ],
-    ['not if its own is older', false, { mode: 'manual', foundedVersion: 1 }, FOUNDED_NEW],
-    ["not if another member's is older", false, { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }, NEW],
-    ['with --upgrade auto, whatever made them', true, { mode: 'auto', foundedVersion: 1 }, NEW],
-    ['not while a member runs the old release', false, { mode: 'auto', foundedVersion: CLUSTER_VERSION_MAX }, OLD],
-  ])('%s', (_when, isRaised, options, n3) => {
+  const fresh = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
+  const auto = { mode: 'auto', foundedVersion: 1 }
+
+  it.each([
+    ['to the maximum if all data directories are new', 1, fresh, FOUNDED_NEW, [10]],
+    ['to the maximum if a member of a new cluster is late', 1, fresh, undefined, [10]],
+    ['to the minimum if its own directory is older', 1, { ...fresh, foundedVersion: 9 }, FOUNDED_NEW, [9]],
+    ["to the minimum if another member's is older", 1, fresh, NEW, [9]],
+    ['to the minimum in an old cluster, although a member is down', 6, fresh, undefined, [9]],
+    ['to the minimum with --upgrade auto while a member is down', 6, auto, undefined, [9]],
+    ['to the maximum with --upgrade auto', 9, auto, NEW, [10]],
+    ['not with --upgrade auto while a member runs the old release', 9, auto, OLD, []],
+  ])('%s', (_when, version, options, n3, expected) => {
     fixture.options = options
+    fixture.meta.clusterVersion = version
     fixture.runs('n2', FOUNDED_NEW)
-    fixture.runs('n3', n3)
+    if (n3 === undefined) fixture.hellos.delete('n3')
+    else fixture.runs('n3', n3)
     sweep(fixture.upgrade())
-    expect(fixture.proposed).toEqual(isRaised ? [RAISE] : [])
+    expect(fixture.proposed.map((command) => command.version)).toEqual(expected)
+  })
+
+  it('not before it has applied an entry of its term, because the log may have a version already', () => {
+    fixture.options = fresh
+    Object.assign(fixture.meta, { clusterVersion: 1, term: 2 })
+    sweep(fixture.upgrade())
+    expect(fixture.proposed).toEqual([])
   })
 
   it('not in an existing cluster whose members were all replaced during an upgrade', () => {
@@ -185,18 +192,9 @@ describe('the leader raises the version automatically', () => {
     fixture.answers[0]!({ kind: 'proposed', id: { index: 9, term: 3 } })
     sweep(upgrade)
     expect(fixture.proposed).toEqual([RAISE])
-    fixture.raft.term = 5
+    fixture.raft.term = fixture.meta.term = 5
     sweep(upgrade)
     expect(fixture.proposed).toEqual([RAISE, RAISE])
-  })
-
-  it('without a lost member that had a new data directory', () => {
-    fixture.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
-    const upgrade = fixture.upgrade()
-    for (const name of ['n2', 'n3']) upgrade.admits(fixture.runs(name, FOUNDED_NEW))
-    fixture.hellos.delete('n3')
-    sweep(upgrade)
-    expect(fixture.proposed).toEqual([RAISE])
   })
 
   it('but not while a member is unreachable, and not on a follower', () => {
@@ -265,46 +263,51 @@ describe('an operation that needs the next version', () => {
   })
 })
 
-describe('bootstrap', () => {
-  const FRESH = { ...NEW, foundedVersion: CLUSTER_VERSION_MAX }
-  beforeEach(() => {
-    fixture.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
-    for (const name of ['n2', 'n3']) fixture.runs(name, FRESH)
-  })
-
-  it('lasts until the version is raised and the cluster has an instance id', () => {
-    const upgrade = fixture.upgrade()
-    expect(upgrade.isBootstrapping).toBe(true)
-    fixture.meta.clusterVersion = CLUSTER_VERSION_MAX
-    expect(upgrade.isBootstrapping).toBe(true)
-    fixture.configuration.membership = { instanceId: '0'.repeat(16) }
-    expect(upgrade.isBootstrapping).toBe(false)
-  })
-
-  it('does not apply to a cluster with an unfinished upgrade', () => {
-    fixture.runs('n3', NEW)
-    expect(fixture.upgrade().isBootstrapping).toBe(false)
-  })
-
-  it('does not wait indefinitely for a missing member', () => {
-    fixture.hellos.delete('n3')
-    Object.assign(fixture.raft, { leaderId: 'n1' })
-    const upgrade = fixture.upgrade()
-    upgrade.sweep()
-    expect(upgrade.isBootstrapping).toBe(true)
-    fixture.clock.advance(60_000)
-    expect(upgrade.isBootstrapping).toBe(false)
-  })
+it('bootstrap lasts until the cluster has the minimum version and an instance id', () => {
+  const upgrade = fixture.upgrade()
+  expect(upgrade.isBootstrapping).toBe(true)
+  fixture.configuration.membership = { instanceId: '0'.repeat(16) }
+  expect(upgrade.isBootstrapping).toBe(false)
+  fixture.meta.clusterVersion = CLUSTER_VERSION_MIN - 1
+  expect(upgrade.isBootstrapping).toBe(true)
 })
 
-it('a value above 1 MiB needs cluster version 6', () => {
-  const append = { op: 'append', key: 'a', value: Buffer.alloc(1_048_577), condition: { kind: 'none' } } as const
-  const upgrade = fixture.upgrade()
-  fixture.meta.clusterVersion = 5
-  for (const command of [append, { op: 'txn', compares: [], success: [], failure: [append] } as const])
-    expect(upgrade.rejection(command)?.code).toBe('VALUE_TOO_LARGE')
-  fixture.meta.clusterVersion = 6
-  expect(upgrade.rejection(append)).toBeUndefined()
+it('a peer below the minimum version is never admitted', () => {
+  fixture.meta.clusterVersion = 1
+  expect(fixture.upgrade().admits(fixture.runs('n3', { clusterVersionMax: CLUSTER_VERSION_MIN - 1 }))).toBe(false)
+})
+
+describe('a follower below the minimum version', () => {
+  beforeEach(() => {
+    Object.assign(fixture.raft, { isLeader: false, leaderId: 'n2' })
+    fixture.meta.clusterVersion = 6
+    fixture.runs('n2', OLD)
+  })
+
+  it('asks a leader of the previous release once a second, also after failures, until it has that version', async () => {
+    const upgrade = fixture.upgrade()
+    fixture.requestMinimum.mockRejectedValue(new Error('no'))
+    for (let request = 1; request <= 5; request++) {
+      sweep(upgrade)
+      await new Promise(setImmediate)
+      fixture.clock.advance(999)
+      sweep(upgrade)
+      expect(fixture.requestMinimum).toHaveBeenCalledTimes(request)
+      fixture.clock.advance(1)
+    }
+    fixture.meta.clusterVersion = CLUSTER_VERSION_MIN
+    sweep(upgrade)
+    expect(fixture.requestMinimum).toHaveBeenCalledTimes(5)
+  })
+
+  it.each([
+    ['a leader that raises the version itself', () => fixture.runs('n2', NEW)],
+    ['while it has no leader', () => (fixture.raft.leaderId = undefined)],
+  ])('does not ask %s', (_what, arrange) => {
+    arrange()
+    sweep(fixture.upgrade())
+    expect(fixture.requestMinimum).not.toHaveBeenCalled()
+  })
 })
 
 it.each([2, 4, 6])('an upgrade of %i members needs more than half of them', async (size) => {
@@ -313,12 +316,12 @@ it.each([2, 4, 6])('an upgrade of %i members needs more than half of them', asyn
   const upgrade = bench.upgrade(names)
   const [last, ...absent] = names.slice(size / 2)
   for (const name of names.slice(1, size / 2)) bench.runs(name, NEW)
-  const rejected = upgrade.raise(2, [last, ...absent])
+  const rejected = upgrade.raise(10, [last, ...absent])
   upgrade.sweep()
   expect(bench.proposed).toEqual([])
   await expect(rejected).rejects.toThrow('no majority')
   bench.runs(last, NEW)
-  void upgrade.raise(2, absent)
+  void upgrade.raise(10, absent)
   upgrade.sweep()
-  expect(bench.proposed).toEqual([{ op: 'raise-version', version: 2 }])
+  expect(bench.proposed).toEqual([{ op: 'raise-version', version: 10 }])
 })
