@@ -10,7 +10,6 @@ import { Client } from '../../src/client/index.ts'
 import { directoryWith } from '../mapreduce/temp-directory.ts'
 import { bytes, Client as EtcdClient } from '../server/etcd/harness.ts'
 import { LOCAL, RealCluster, until } from '../support/real-cluster.ts'
-import { unpackRelease } from '../support/releases.ts'
 import { run } from './data-harness.ts'
 
 const ESCAPE = '\u001B[2J'
@@ -268,17 +267,13 @@ it('tells only administrators that a token has expired', async () => {
   expect((await rowOf('unknown')).lastFailure.detail).toMatch(/^The token is not valid/)
 })
 
-it('names older and unreachable members as missing', async () => {
-  const mixed = await RealCluster.create({ bin: LOCAL })
-  onTestFinished(() => mixed.close())
-  const [n1, n2] = mixed.nodes
-  n2.bin = await unpackRelease('0.11.0', directoryWith())
-  await mixed.whole()
-  await mixed.nodes[2].stop()
-  const { stdout, exitCode } = await clients(n2.url, n1.url)
-  expect(String(stdout)).toMatch(/n2, which runs an older release\nmissing: callers of n3, which is unreachable\n$/)
+it('names an unreachable member as missing', async () => {
+  const partial = await RealCluster.start({ bin: LOCAL })
+  onTestFinished(() => partial.close())
+  await partial.nodes[2].stop()
+  const { stdout, exitCode } = await clients(partial.nodes[1].url, partial.nodes[0].url)
+  expect(String(stdout)).toMatch(/missing: callers of n3, which is unreachable\n$/)
   expect(exitCode).toBe(0)
-  expect(await clients(n2.url)).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('upgraded member') })
 })
 
 const read = (node) => fetch(`${node.url}/v1/status`, { headers: { 'quorate-client': `of-${node.name}` } })

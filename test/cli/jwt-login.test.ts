@@ -5,14 +5,12 @@ import { expect, it, onTestFinished } from 'vitest'
 import { faults } from '../../src/cli/doctor/checks/faults.ts'
 import { Client } from '../../src/client/index.ts'
 import { credentialsOf } from '../../src/server/http/parsing/credentials.ts'
-import { directoryWith } from '../mapreduce/temp-directory.ts'
 import { newKey, RULES, startIssuer } from '../server/jwt/issuer.ts'
 import { LOCAL, RealCluster } from '../support/real-cluster.ts'
-import { unpackRelease } from '../support/releases.ts'
 import { TOKEN } from '../support/tls-node.ts'
 import { run } from './data-harness.ts'
 
-it('reports unreadable keys, other rules and an older member, and prints the flag for a new member', async () => {
+it('reports unreadable keys and other rules, and prints the flag for a new member', async () => {
   const [working, broken] = [await startIssuer(), await startIssuer()]
   broken.trust({ rules: [RULES[0]] })
   broken.goDown()
@@ -28,10 +26,9 @@ it('reports unreadable keys, other rules and an older member, and prints the fla
   })
   onTestFinished(() => cluster.close())
   const [n1, n2, n3] = cluster.nodes
-  n3.bin = await unpackRelease('0.11.0', directoryWith())
   n1.start(['--jwt-issuers-file', working.file])
   n2.start(['--jwt-issuers-file', broken.file])
-  n3.start()
+  n3.start(['--jwt-issuers-file', working.file])
   await cluster.whole()
   async function quorate(tokenFile, ...args) {
     const result = await run([...args, '--endpoints', n1.url, '--token-file', tokenFile, '--timeout', '60s'])
@@ -41,9 +38,8 @@ it('reports unreadable keys, other rules and an older member, and prints the fla
   const doctor = await quorate(adminFile, 'doctor', '--json')
   const findings = JSON.parse(doctor.stdout).filter((finding) => /jwt/i.test(JSON.stringify(finding)))
   expect(findings.map(({ level, what }) => `${level}: ${what}`).sort()).toEqual([
-    expect.stringMatching(/^note: the members differ in --jwt-issuers-file: rules \w{8} on n1; rules \w{8} on n2$/),
+    expect.stringMatching(/^note: the members differ in --jwt-issuers-file: rules \w{8} on n1(,| and) n3; rules \w{8} on n2$/),
     expect.stringMatching(/^problem: n2 cannot read the keys of a JWT issuer/),
-    'problem: n3 is too old to accept JWTs: it runs 0.11.0',
   ])
   expect(findings.find(({ level }) => level === 'note').remedy).toContain('members reload it')
 
@@ -72,12 +68,11 @@ it('lists the JWTs of one subject as one caller, unless their signature is wrong
   ])
 })
 
-it('reports members whose key files differ, and no difference to a member that does not report its keys', async () => {
+it('reports members whose key files differ', async () => {
   const issuer = await startIssuer()
   const adminFile = issuer.write('admin.token', TOKEN)
   const cluster = await RealCluster.create({ bin: LOCAL, flags: ['--admin-token-file', adminFile] })
   onTestFinished(() => cluster.close())
-  cluster.nodes[2].bin = await unpackRelease('0.12.0', directoryWith())
   for (const node of cluster.nodes) {
     const keys = issuer.write(`${node.name}.keys`, JSON.stringify({ keys: [(await newKey('ES256', 'same')).jwk] }))
     node.start(['--jwt-issuers-file', issuer.write(`${node.name}.json`, readFileSync(issuer.trust({ keys })))])
@@ -87,7 +82,7 @@ it('reports members whose key files differ, and no difference to a member that d
   const findings = JSON.parse(String((await run(['doctor', '--json', ...flags])).stdout))
   expect(findings.filter((finding) => /jwt/i.test(JSON.stringify(finding)))).toMatchObject([
     {
-      what: expect.stringMatching(/--jwt-issuers-file \(key file of \S+\): keys \w{8} on n1; keys \w{8} on n2$/),
+      what: expect.stringMatching(/--jwt-issuers-file \(key file of \S+\): keys \w{8} on n1; keys \w{8} on n2; keys \w{8} on n3$/),
       why: expect.stringContaining('accept JWTs that others reject'),
       remedy: expect.stringContaining('members reload it'),
     },

@@ -156,33 +156,12 @@ describe('administration', () => {
     await expect(client.status('http://other:1')).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
   })
 
-  test('finishUpgrade sends the lost members, and reports a node that is too old', async () => {
+  test('finishUpgrade sends the lost members', async () => {
     cluster.script(json(200, { clusterVersion: 2 }))
     expect(await client.finishUpgrade({ without: ['n3'] })).toBe(2)
     expect(cluster.requests.at(-1)).toMatchObject({ method: 'POST', url: '/v1/cluster/version' })
     expect(cluster.requests.at(-1)!.body.toString()).toBe('{"without":["n3"]}')
     await expect(client.finishUpgrade({ without: 'n3' as never })).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
-    cluster.script(problem('NOT_FOUND'))
-    await expect(client.finishUpgrade()).rejects.toMatchObject({
-      code: 'CONFLICT',
-      status: 409,
-      message: expect.stringContaining('runs release 0.1.0') as string,
-    })
-  })
-
-  test('cluster reports the versions that members support, even from a 0.1.0 node', async () => {
-    const { members, ...rest } = await client.cluster()
-    expect(rest.clusterVersion).toBe(1)
-    expect(members.map(({ supports }) => supports)).toEqual([1, 1])
-    const versions = ['0.1.0', '0.2.0', null]
-    cluster.script(
-      json(200, {
-        ...rest,
-        clusterVersion: null,
-        members: versions.map((version) => Object.assign({}, members[0], { version, supports: null })),
-      }),
-    )
-    expect((await client.cluster()).members.map(({ supports }) => supports)).toEqual([1, 3, null])
   })
 
   test('rejects a response with a field of the wrong type', async () => {

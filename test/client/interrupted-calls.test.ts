@@ -1,4 +1,4 @@
-// Calls that consist of several requests, when a later request fails or reaches a node of an earlier release.
+// Calls that consist of several requests, when a later request fails.
 import { expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { FakeTransport, problemResponse } from '../support/fake-transport.ts'
@@ -39,23 +39,6 @@ test.each([
   await Promise.all([registration.close(), requestsIn(retried - 15)])
   expect(await requestsIn(30)).toBeGreaterThan(0)
   expect(await requestsIn(30)).toBe(0)
-})
-
-test('a waiter polls a node that rejects long polls, and keeps its position', async () => {
-  await using cluster = await ModelCluster.start()
-  await using client = cluster.client({ timeoutMs: 60_000 })
-  const polls = []
-  cluster.fate = (request) => {
-    if (request.path.startsWith('/v1/locks')) polls.push(request.path.includes('lease=') ? 'long' : 'plain')
-    request.path = request.path.replace('lease=', 'unknown=')
-    return 'answered'
-  }
-  const first = await client.lock('a')
-  const waiting = client.lock('a')
-  await expect.poll(() => polls.slice(0, 3)).toEqual(['long', 'plain', 'plain'])
-  await first.release()
-  expect((await waiting).token).toBeGreaterThan(first.token)
-  expect(cluster.commands.filter(({ op }) => op === 'lock')).toHaveLength(2)
 })
 
 test('a waiter without a session recognizes its own entry after a lost response', async () => {

@@ -54,16 +54,6 @@ test('a rejection by the leader is final and keeps its explanation', async () =>
   })
 })
 
-test('a 0.1.0 node is distinguished from an unknown member', async () => {
-  cluster.script(problem('NOT_FOUND'))
-  await expect(client.promoteMembers(['n4'])).rejects.toMatchObject({
-    code: 'CONFLICT',
-    message: expect.stringContaining('upgrade all members first') as string,
-  })
-  cluster.script(problem('MEMBER_NOT_FOUND'))
-  await expect(client.promoteMembers(['n4'])).rejects.toMatchObject({ code: 'MEMBER_NOT_FOUND', status: 404 })
-})
-
 test('invalid names and options are rejected before anything is sent', async () => {
   const calls = [
     () => client.removeMembers([]),

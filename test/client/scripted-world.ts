@@ -149,7 +149,7 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     leader: nodes[0],
     /** The headers of these nodes say that they know no leader. */
     leaderless: [] as string[],
-    /** A proxy removes these headers, or an older node does not send them. */
+    /** A proxy removes these headers. */
     missingHeaders: [] as string[],
     /** The name and ID of the store. */
     store: 'main 0000000000000001',

@@ -123,21 +123,6 @@ test('transactions start again if a later read comes from another store', async 
   expect(attempts).toBeGreaterThanOrEqual(4)
 })
 
-test('for a minute after meeting an older node, each transaction asks for its own turn', async () => {
-  const world = await recordedClient()
-  const separateReads = async () => {
-    world.sent = []
-    await together(world.client, 3, (tx) => tx.get('a'))
-    return world.sizesOf('kv').length
-  }
-  rewrite(world, { 'quorate-first-reads': undefined })
-  expect([await separateReads(), await separateReads()]).toEqual([0, 3])
-  await world.cluster.advance('59s')
-  expect(await separateReads()).toBe(3)
-  await world.cluster.advance('2s')
-  expect(await separateReads()).toBe(0)
-})
-
 test('a key at which others take turns leaves the shared batch, and waits for its turn', async () => {
   const world = await recordedClient()
   await together(world.client, 1, (tx) => tx.get('hot'))

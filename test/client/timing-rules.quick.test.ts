@@ -444,15 +444,6 @@ describe('a node without a leader', () => {
     },
   )
 
-  test('leader preference: it ends behind a proxy that hides whether an older node has a leader', async () => {
-    const missingHeaders = ['quorate-leader', 'quorate-no-leader']
-    const world = Object.assign(scriptedWorld({ readFrom: 'any' }), { missingHeaders })
-    partition(world, ['b'])
-    expect(await readersOf(world)).toContain('b')
-    partition(world, [])
-    expect(await readersOf(world)).toContain('b')
-  })
-
   test.each(SEEDS)('leader preference: renewals and new streams avoid the node, seed %i', async (seed) => {
     const world = scriptedWorld({ readFrom: 'any', seed })
     await world.time(world.client.lease({ ttlMs: 15_000 }))

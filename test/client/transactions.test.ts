@@ -6,16 +6,15 @@ import { Client, when } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { ModelCluster } from './model-cluster.ts'
 
-/** `sent` has the requests of `client`. With `isOld`, the node does not see the header that older nodes ignore. */
-async function start({ isOld = false } = {}) {
+/** `sent` has the requests of `client`. */
+async function start() {
   const cluster = await ModelCluster.start()
   const real = new UndiciTransport()
   const sent = []
   const transport = {
     send(request) {
       sent.push(request)
-      const { 'quorate-snapshot': _, ...headers } = request.headers
-      return real.send(isOld ? { ...request, headers } : request)
+      return real.send(request)
     },
     close: () => real.close(),
   }
@@ -48,11 +47,8 @@ describe('reads that start together', () => {
     expect(together).toEqual(await Promise.all(keys.map((key) => client.transaction((tx) => tx.get(key)))))
   })
 
-  test.each([
-    [false, 2],
-    [true, 6],
-  ])('see the revision of an earlier read (old node: %s, requests: %i)', async (isOld, requests) => {
-    const { client, other, sent } = await start({ isOld })
+  test('see the revision of an earlier read', async () => {
+    const { client, other, sent } = await start()
     for (const key of ['changed', 'deleted', 'kept']) await other.put(key, 'old')
     const seen = await client.transaction(async (tx) => {
       await tx.get('first')
@@ -60,7 +56,7 @@ describe('reads that start together', () => {
       return texts(tx, ['changed', 'deleted', 'created', 'kept'])
     })
     expect(seen).toEqual(['old', 'old', undefined, 'old'])
-    expect(sent).toHaveLength(requests)
+    expect(sent).toHaveLength(2)
   })
 
   test('see one revision if a write arrives while the node reads them', async () => {
@@ -74,16 +70,6 @@ describe('reads that start together', () => {
     cluster.node.read = (key, options, done) => read(key, options, (found) => void writeBefore(() => done(found)))
     expect(await client.transaction((tx) => texts(tx, ['a', 'b']))).toEqual([undefined, 'old'])
     expect(sent).toHaveLength(1)
-  })
-
-  test('ask an old node for their turn with a GET', async () => {
-    const { client, sent } = await start({ isOld: true })
-    for (let count = 0; count < 2; count++) await client.transaction((tx) => texts(tx, ['a', 'b']))
-    expect(sent.map(({ method, headers }) => [method, headers['quorate-conflicts']])).toEqual([
-      ['POST', '0'],
-      ['GET', '0'],
-      ['GET', undefined],
-    ])
   })
 
   test.each([

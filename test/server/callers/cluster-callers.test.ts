@@ -71,7 +71,7 @@ it('says why callers are missing, and stops reading a table that never ends', as
   const page = { callers: [], next: null, isFull: true }
   const tables = { n1: new Error('no response'), n2: null, n3: page, n4: { ...page, next: 1, isFull: false } }
   expect((await collectCallers(nodeWith(tables), true)).missing.map(({ name, reason }) => `${name} ${reason}`)).toEqual(
-    ['n1 unreachable', 'n2 older-release', 'n3 table-full', 'n4 table-full'],
+    ['n1 unreachable', 'n2 unreachable', 'n3 table-full', 'n4 table-full'],
   )
 })
 

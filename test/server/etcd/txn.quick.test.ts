@@ -111,23 +111,6 @@ it('evaluates the comparisons of a transaction that only reads', async () => {
   expect(await txn({ compare, success: [get('absent')] })).toMatchObject({ succeeded: false, responses: [] })
 })
 
-it('returns the same ranges before an upgrade is finished', async () => {
-  await txn({ success: [put('old/b', '1'), put('old/c', '3'), put('old/a', '2')] })
-  await txn({ success: [put('old/b', '4')] })
-  const ranges = [0, 2, 3].flatMap((limit) =>
-    [0, 1, 2].flatMap((sort_order) => [0, 3, 4].map((sort_target) => find('old/', { limit, sort_order, sort_target }))),
-  )
-  for (let from = 0; from < 1_001; from += 91)
-    await txn({ success: Array.from({ length: 91 }, (_, at) => put(`old-large/${from + at}`)) })
-  const request = { compare: [{ key: bytes('absent') }], success: [...ranges, find('old-large/', { limit: 1 })] }
-  const { responses } = await txn(request)
-  const info = node.nodeInfo()
-  const older = vi.spyOn(node, 'nodeInfo').mockReturnValue({ ...info, clusterVersion: 4 })
-  onTestFinished(() => older.mockRestore())
-  await expect(txn({ success: [put('old/a', '', { ignore_value: true })] })).rejects.toThrow('upgrade finish')
-  expect((await txn(request)).responses).toEqual(responses)
-})
-
 it('deletes a range and returns its entries', async () => {
   await txn({ success: [put('gone/a', '1'), put('gone/b', '2')] })
   const remove = { request_delete_range: { ...under('gone/'), prev_kv: true } }

@@ -187,15 +187,12 @@ describe('POST /v1/revert', () => {
   })
 })
 
-it('notes are limited in length, and rejected until the upgrade is finished', async () => {
+it('notes are limited in length, and have no control characters', async () => {
   const { ask } = await openStore({})
   expect((await ask('PUT', `/v1/kv/a?note=${'x'.repeat(201)}`, '1')).json()).toMatchObject({ code: 'BAD_PARAMETER' })
   expect((await ask('PUT', '/v1/kv/a?note=a%0Ab', '1')).json()).toMatchObject({
     detail: expect.stringMatching(/control characters/),
   })
-  expect((await ask('PUT', '/v1/kv/a?note=why', '1')).json()).toMatchObject({ code: 'UPGRADE_PENDING' })
-  expect((await ask('PUT', '/v1/kv/a?client=ada', '1')).statusCode).toBe(201)
-  expect((await ask('GET', '/v1/history?key=a')).json().changes).toMatchObject([{ key: 'a', revision: 2 }])
 })
 
 describe.each([

@@ -11,7 +11,7 @@ import { Client } from '../../../src/client/index.ts'
 import { CertificateAuthority } from '../../../src/server/tls/issue.ts'
 import { programFor } from '../../support/programs.ts'
 import { RealCluster, until } from '../../support/real-cluster.ts'
-import { unpackRelease } from '../../support/releases.ts'
+import { LAST_RELEASE, unpackRelease } from '../../support/releases.ts'
 
 /** Renewals are frequent, so that a stall of the machine must last for most of a lifetime to make one late. */
 const [LIFETIME_MS, RENEWAL_MS] = [12_000, 2_000]
@@ -96,7 +96,7 @@ it('no call, lock, registration or watch event is lost', async (context) => {
   const etcdctl = programFor(context, 'etcdctl')
   const folder = mkdtempSync(join(tmpdir(), 'quorate-rotation-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
-  await unpackRelease('0.6.0', folder)
+  await unpackRelease(LAST_RELEASE, folder)
   const released = await import(pathToFileURL(join(folder, 'package/dist/bundle/client.js')).href)
 
   // The nodes trust only the issuing CA, and the applications trust the root.

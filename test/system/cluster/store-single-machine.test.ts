@@ -1,5 +1,4 @@
-// Adds stores to a single machine with the data of release 0.2.0: the unfinished upgrade, too few machines, and a disk
-// that is full.
+// Adds stores to a single machine with the data of release 0.2.0: too few machines, and a disk that is full.
 import { existsSync } from 'node:fs'
 import { mkdtemp, rm, statfs, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -31,11 +30,6 @@ async function expectRejected(options, error): Promise<void> {
   expect((await cluster.list()).stores).toEqual([])
   expect(existsSync(join(dataDir, 'stores'))).toBe(false)
 }
-
-it('no store can be created until the upgrade is finished', async () => {
-  await expectRejected({ on: ['n1'] }, { code: 'UPGRADE_PENDING', detail: expect.stringContaining('upgrade finish') })
-  await cluster.succeed('POST', '/v1/cluster/version', {})
-})
 
 it('with fewer than three machines, a store is created only on an explicit machine', async () => {
   await expectRejected({}, { code: 'CONFLICT', detail: expect.stringContaining('--on') })
