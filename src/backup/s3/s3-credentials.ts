@@ -9,7 +9,7 @@ import { defaultProvider } from '@aws-sdk/credential-provider-node'
 import { fromWebToken } from '@aws-sdk/credential-provider-web-identity'
 import type { AwsCredentialIdentity, AwsCredentialIdentityProvider, Logger } from '@smithy/types'
 import { messageOf } from '../../lib/errors.ts'
-import { decodeSecretText } from '../../lib/file-text.ts'
+import { decodeFileText } from '../../lib/file-text.ts'
 import { readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { credentialsError } from './s3-errors.ts'
@@ -47,10 +47,11 @@ function keysOf(valueOf: (name: string) => string | undefined): AwsCredentialIde
 /** The file has `[profile]` sections with lines such as `aws_access_key_id = …`. */
 async function keysInFile(): Promise<AwsCredentialIdentity | undefined> {
   const path = variable('AWS_SHARED_CREDENTIALS_FILE') ?? join(homedir(), '.aws', 'credentials')
-  const text = await readSecretFile(path).then(decodeSecretText, (error: NodeJS.ErrnoException) =>
+  const bytes = await readSecretFile(path).catch((error: NodeJS.ErrnoException) =>
     // Under systemd, a node may have no access to its home directory.
-    error.code === 'ENOENT' || !variable('AWS_SHARED_CREDENTIALS_FILE') ? '' : unreadable(error),
+    error.code === 'ENOENT' || !variable('AWS_SHARED_CREDENTIALS_FILE') ? Buffer.of() : unreadable(error),
   )
+  const text = decodeFileText(bytes, { fatal: false })
   const profile = variable('AWS_PROFILE') ?? 'default'
   const values = new Map<string, string>()
   let section: string | undefined
@@ -81,7 +82,7 @@ async function issueCredentials({ region, requestHandler }: CredentialOptions): 
 /** Reads the file that a variable names. The platform rotates the token in it. */
 async function tokenIn(name: string): Promise<string | undefined> {
   const path = variable(name)
-  return path === undefined ? undefined : decodeSecretText(await readSecretFile(path).catch(unreadable)).trim()
+  return path === undefined ? undefined : (await readSecretFile(path).then(decodeFileText).catch(unreadable)).trim()
 }
 
 function unreadable(error: unknown): never {
