@@ -2,7 +2,8 @@
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeText, head, hexDump, lineSeparatorOf } from '../../src/ui/model/bytes.ts'
-import { compact, findSyntaxError, format, prettyPrint } from '../../src/ui/model/json-text.ts'
+import { compact, format, prettyPrint } from '../../src/ui/model/json-text.ts'
+import { jsonFaultOf } from '../../src/ui/model/language.ts'
 
 const isJson = (text) => {
   try {
@@ -41,31 +42,40 @@ describe('JSON', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...pieces), { maxLength: 9 }), (parts) => {
         const text = parts.join('')
-        expect([text, findSyntaxError(text) === undefined]).toEqual([text, isJson(text)])
+        expect([text, jsonFaultOf(text) === undefined]).toEqual([text, isJson(text)])
+        // The library must find every mistake that JSON.parse rejects.
+        expect(jsonFaultOf(text)?.reason ?? '').not.toContain('too deeply')
       }),
       { numRuns: 5_000 },
     )
     fc.assert(
       fc.property(fc.json(), (text) => {
-        expect(findSyntaxError(text)).toBeUndefined()
+        expect(jsonFaultOf(text)).toBeUndefined()
       }),
     )
   })
 
   it.each([
-    ['{"a":1,}', 7, 'expected a quoted name'],
-    ['[1 2]', 3, 'expected a comma or ]'],
-    ['{"a" 1}', 5, 'expected a colon'],
-    ['{"a":1}}', 7, 'unexpected text after the value'],
-    ['{"a":"x', 5, 'unterminated string or unescaped character'],
-    ['[1', 2, 'unexpected end of input'],
-    ['', 0, 'unexpected end of input'],
+    ['{"a":1,}', 7, 'property name expected'],
+    ['[1 2]', 3, 'comma expected'],
+    ['{"a" 1}', 5, 'colon expected'],
+    ['{"a":1}}', 7, 'end of file expected'],
+    ['{"a":"x', 5, 'unexpected end of string'],
+    ['[1', 2, 'close bracket expected'],
+    ['', 0, 'value expected'],
   ])('%j has a syntax error at %i', (text, at, reason) => {
-    expect(findSyntaxError(text)).toEqual({ at, line: 1, reason })
+    expect(jsonFaultOf(text)).toEqual({ at, line: 1, reason })
+  })
+
+  it('is validated at any depth', () => {
+    const open = '['.repeat(100_000)
+    expect(jsonFaultOf(open + ']'.repeat(100_000))).toBeUndefined()
+    expect(jsonFaultOf(open)?.reason).toContain('nested too deeply')
+    expect(jsonFaultOf(`[1 ${open}`)).toEqual({ at: 3, line: 1, reason: 'comma expected' })
   })
 
   it('reports the line of a syntax error', () => {
-    expect(findSyntaxError('{\n\n  x')).toMatchObject({ at: 5, line: 3 })
+    expect(jsonFaultOf('{\n\n  x')).toMatchObject({ at: 5, line: 3 })
   })
 
   it('preserves every number, name and escape when formatted', () => {

@@ -1,5 +1,6 @@
 // A streaming JSON parser that keeps only the selected values in memory and reports errors with line and column.
 import { JSONParser, TokenType } from '@streamparser/json'
+import { repeatedMembers } from '../../lib/json-members.ts'
 import { InputError } from './import-entry.ts'
 
 /** Size of the parser's string buffer in bytes, which speeds up long strings. */
@@ -144,12 +145,5 @@ const NAME_END = /(?<!\\)"\s*:/g
 /** Returns the first duplicate member name in `text`, a valid JSON object with `distinct` different names. */
 export function findDuplicateMember(text: string, distinct: number): string | undefined {
   // Counting the names is much faster than tokenizing, and rules out duplicates for almost every line of an export.
-  if (text.match(NAME_END)?.length === distinct) return undefined
-  const names = new Set<string>()
-  for (const [quoted] of membersOf(text)) {
-    const name = JSON.parse(quoted) as string
-    if (names.has(name)) return name
-    names.add(name)
-  }
-  return undefined
+  return text.match(NAME_END)?.length === distinct ? undefined : repeatedMembers(text)[0]
 }

@@ -1,5 +1,7 @@
 // Chooses the syntax highlighting for a value.
-import { findSyntaxError, looksLikeJson, type JsonSyntaxError } from './json-text.ts'
+import { printParseErrorCode, visit } from 'jsonc-parser'
+import { locateSyntaxError, type JsonSyntaxError } from '../../lib/json-syntax.ts'
+import { isJson, looksLikeJson } from './json-text.ts'
 import type { UiKey } from './key-names.ts'
 
 export type ValueLanguage = 'JSON' | 'YAML' | 'Text'
@@ -28,10 +30,12 @@ export function languageOf(text: string, key: UiKey, contentType = ''): ValueLan
   if (/[/+]json\b/i.test(contentType)) return 'JSON'
   if (/[/+-]yaml\b/i.test(contentType) || /\.ya?ml$/i.test(key)) return 'YAML'
   if (/\.json$/i.test(key)) return 'JSON'
-  if (looksLikeJson(text) && findSyntaxError(text) === undefined) return 'JSON'
+  if (looksLikeJson(text) && isJson(text)) return 'JSON'
   return looksLikeYaml(text) ? 'YAML' : 'Text'
 }
 
 /** `text` is undefined for a value that is not UTF-8. */
-export const jsonFaultOf = (text: string | undefined): JsonSyntaxError | undefined =>
-  text === undefined ? { at: 0, line: 1, reason: 'the value is not UTF-8 text' } : findSyntaxError(text)
+export function jsonFaultOf(text: string | undefined): JsonSyntaxError | undefined {
+  if (text === undefined) return { at: 0, line: 1, reason: 'the value is not UTF-8 text' }
+  return isJson(text) ? undefined : locateSyntaxError(text, { visit, printParseErrorCode })
+}

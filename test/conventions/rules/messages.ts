@@ -9,7 +9,6 @@ export const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'src/cli/import-export/import-json.ts': 'the JSON tokenizer',
   'src/lib/errors.ts': 'LevelDB and libuv',
   'src/mapreduce/job-module.ts': "Node.js's module loader",
-  'src/server/config/json-file.ts': 'V8',
   'src/server/etcd/call-state.ts': 'etcd, whose messages a node repeats',
   'src/storage/leveldb-lock-error.ts': 'LevelDB',
   'src/storage/state-db/disk/leveldb-engine.ts': 'LevelDB',

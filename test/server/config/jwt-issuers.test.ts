@@ -39,7 +39,7 @@ describe('the file', () => {
 
   it.each([
     ['', 'cannot be read as JSON'],
-    ['[\n{"issuer": secret}]', /Unexpected token \(line 2\)$/],
+    ['[\n{"issuer": secret}]', /invalid symbol \(line 2\)$/],
     [JSON.stringify(ISSUER), 'must be a list of issuers'],
     ['[null]', 'issuer 1: expected an object'],
     [text.replace('"match"', '"match": {"sub": "b"}, "match"'), 'the field "match" twice'],
