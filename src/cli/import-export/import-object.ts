@@ -1,5 +1,4 @@
 // Reads a JSON object whose members are keys and their values, such as {"shop/theme": "dark", "shop/port": 8080}.
-import { LONE_SURROGATE } from '../../client/entries/keys.ts'
 import { InputError, type EntryReader, type Flattening, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { JsonChunks, membersOf } from './import-json.ts'
 
@@ -50,7 +49,7 @@ function* flatMembers(text: string): Members {
 }
 
 function entryOf(key: string, value: string): ImportedEntry {
-  if (LONE_SURROGATE.test(key) || LONE_SURROGATE.test(value))
+  if (!key.isWellFormed() || !value.isWellFormed())
     throw new InputError(`the member ${JSON.stringify(key)} has a lone surrogate, which UTF-8 cannot encode`)
   return { key, value: Buffer.from(value), hasLease: false }
 }

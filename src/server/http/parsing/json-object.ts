@@ -5,9 +5,6 @@ import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { fromBase64url, keyFromBytes, ownBytes, type KeyString } from '../../../lib/bytes.ts'
 import { durationOf } from './query.ts'
 
-/** An unpaired surrogate, which is valid in JSON but cannot be encoded as UTF-8. */
-const LONE_SURROGATE = /\p{Surrogate}/u
-
 export class JsonObjectReader {
   readonly path: string
   readonly #members: Readonly<Record<string, unknown>>
@@ -51,7 +48,8 @@ export class JsonObjectReader {
   text(name: string, bytesMax: number): string | undefined {
     const value = this.value(name)
     if (value === undefined) return undefined
-    if (typeof value !== 'string' || LONE_SURROGATE.test(value)) throw this.error('must be a string', name)
+    // An unpaired surrogate is valid in JSON, but cannot be encoded as UTF-8.
+    if (typeof value !== 'string' || !value.isWellFormed()) throw this.error('must be a string', name)
     if (Buffer.byteLength(value) > bytesMax) throw this.error(`exceeds the limit of ${bytesMax} bytes`, name)
     return value
   }
