@@ -2,7 +2,6 @@
 import { isAbsolute, join } from 'node:path'
 import { isObjectOrArray } from '../lib/objects.ts'
 import { Collector } from './collector.ts'
-import { shownName } from './file-names.ts'
 import { JobError, thrownBy } from './job-error.ts'
 import type { JobModule, JobPair } from './job-module.ts'
 import { jsonOf, ValueError } from './json.ts'
@@ -15,8 +14,8 @@ export async function runMap(module: JobModule, task: MapTask): Promise<TaskStat
   const collector = new Collector({ module, reducers, open: () => new RunFileWriter(output, reducers) })
   try {
     for (const piece of pieces) {
-      const path = pathIn(folder, piece[0])
-      const name = shownName(piece[0])
+      const [name] = piece
+      const path = pathIn(folder, name)
       const { text, offset } = readPiece(path, piece, encoding)
       if (text === '') continue
       try {

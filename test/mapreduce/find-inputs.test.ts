@@ -4,7 +4,6 @@ import { linkSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { findInputs } from '../../src/cli/mapreduce/inputs.ts'
-import { runMap } from '../../src/mapreduce/map-task.ts'
 import { directoryWith } from './temp-directory.ts'
 
 /** Paths outside the shared directory `files/jobs` are shown relative to `top`. */
@@ -50,28 +49,25 @@ test('a file is read once, however many links point to it', async () => {
   expect(await found(top, 'another', 'same', 'a link/d.txt')).toEqual(['a link/d.txt', 'same'])
 })
 
-test('files with non-UTF-8 names are read and get distinct names', async () => {
-  const folder = directoryWith({ 'in/a': 'a\n', 'in/b': 'b\n', 'in/Größe 😀': 'c\n', 'linked/d': 'd\n' })
-  const named = (name, byte) => Buffer.concat([Buffer.from(`${folder}/in/${name}`), Buffer.of(byte), Buffer.from('n')])
-  renameSync(join(folder, 'in/a'), named('gr', 0xfc))
-  renameSync(join(folder, 'in/b'), named('gr', 0xf6))
-  symlinkSync('../linked', named('', 0xe4))
-  const files = await findInputs(folder, ['in'])
-  // Round-trip through JSON, as the store does.
-  const pieces = JSON.parse(JSON.stringify(files.map(({ path, size }) => [path, 0, size])))
-  const seen = []
-  const map = (name, text) => {
-    seen.push([name, text])
-    return []
-  }
-  await runMap({ map }, { kind: 'map', folder, pieces, reducers: 1, output: join(folder, 'out') })
-  expect(seen).toEqual([
-    ['in/Größe 😀', 'c\n'],
-    ['in/gr\\xf6n', 'b\n'],
-    ['in/gr\\xfcn', 'a\n'],
-    ['in/\\xe4n/d', 'd\n'],
-  ])
-  await expect(findInputs(folder, ['in/gr\uFFFDn'])).rejects.toThrow('use a quoted pattern')
+/** Each function puts `bad`, a path that is not valid UTF-8, within reach of the directory `in`. */
+test.each([
+  ['a file', 'in', (folder, bad) => renameSync(join(folder, 'other/d'), bad)],
+  ['a directory', 'in', (folder, bad) => renameSync(join(folder, 'other'), bad)],
+  ['a link', 'in', (_, bad) => symlinkSync('../other', bad)],
+  [
+    'the target of a link',
+    'other',
+    (folder, bad) => {
+      renameSync(join(folder, 'other/d'), bad)
+      symlinkSync(bad, join(folder, 'in/link'))
+    },
+  ],
+])('%s with a name that is not UTF-8 is rejected, not skipped', async (_, parent, create) => {
+  const folder = directoryWith({ 'in/Größe 😀': 'a\n', 'other/d': 'd\n' })
+  create(folder, Buffer.concat([Buffer.from(`${folder}/${parent}/gr`), Buffer.of(0xfc), Buffer.from('n')]))
+  for (const input of ['in', 'in/**', 'in/gr\uFFFDn'])
+    await expect(findInputs(folder, [input])).rejects.toThrow(/gr\uFFFDn\S* is not valid UTF-8; rename/)
+  expect(await findInputs(folder, ['in/Größe 😀'])).toEqual([{ path: 'in/Größe 😀', size: 2 }])
 })
 
 test('an unreadable directory is an error, not an empty input', async () => {
