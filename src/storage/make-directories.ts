@@ -1,5 +1,5 @@
-// Creates a directory and its parents. Recursive mkdir in Node.js never returns if the system reports ENOENT for a
-// directory whose parent exists, as it does under /proc.
+// Creates a directory and its parents. Recursive mkdir in Node.js reports a read-only file system as ENOENT, which
+// hides the cause, and never returns for a path under /proc.
 import { mkdirSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { nodeFileSystem } from './node-file-system.ts'
