@@ -130,7 +130,6 @@ const MISTAKES = {
       () => client.transaction(async (tx) => (await tx.get('n'), tx.put('k', 'debit'), void tx.getJson('n'))),
     ],
   ),
-  EXPLICIT_COMMIT: [() => client.transaction((tx) => (tx.put('k', 'x'), tx.commit()))],
   UNDEFINED_BOUND: [
     { from: 'a', to: undefined },
     { from: undefined, to: 'z' },

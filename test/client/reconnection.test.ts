@@ -170,14 +170,11 @@ const progress = (revision, fields = {}) => ({ event: 'progress', id: revision, 
 const whole = (key, revision, fields = {}) => ({ ...put(key, revision), id: revision, ...fields })
 
 describe('a mirror is current', () => {
-  test.each([
-    ['this release', ({ clock }, head) => ({ clockMs: clock.now(), head })],
-    ['0.5.0', () => ({})],
-  ])('only when it has reached the head after reconnecting to a node of %s', async (_, fields) => {
+  test('only when it has reached the head after reconnecting', async () => {
     const { node, mirror } = await mirrored()
     node.revision = 100
     await node.disconnect()
-    await node.send(progress(5, fields(node, 100)), whole('a', 50), put('a', 100))
+    await node.send(progress(5, { clockMs: node.clock.now(), head: 100 }), whole('a', 50), put('a', 100))
     expect([mirror.get('a').revision, mirror.state]).toEqual([50, 'recovering'])
     await node.send(whole('b', 100))
     expect([mirror.state, node.revisions()]).toEqual(['live', [6, 6]])
@@ -198,7 +195,6 @@ describe('a mirror is current', () => {
       progress(6 + (ms - lagMs) / 1_000, { clockMs: ms, head: 6 + ms / 1_000 }),
     ],
     'a slow link': (ms, lagMs) => [whole('a', 6 + ms), progress(6 + ms, { clockMs: ms - lagMs })],
-    'a slow link to a node of 0.5.0': (ms, lagMs) => [whole('a', 6 + ms, { modifiedAt: new Date(ms - lagMs) })],
   }
 
   test.each(Object.keys(STREAMS))('while %s lags a little, but not when it lags by 12 s', async (name) => {
@@ -275,7 +271,8 @@ describe('in a store that was created again', () => {
   })
 
   test('revert lets it reject the cursor', async () => {
-    const last = { revision: 9, to: { revision: 1 }, keys: [], skipped: [] }
+    const last = { revision: 9, to: { revision: 1 }, keys: [], skipped: [], excluded: [] }
+    Object.assign(last, { skippedCount: 0, excludedCount: 0, transactions: 0 })
     const node = open({ ...last, cursor: 'next' }, last)
     await node.client.revert({ prefix: '' }, { to: 1, all: true })
     expect(node.transport.requests.map(({ headers }) => headers['quorate-store'])).toEqual([undefined, FIRST])

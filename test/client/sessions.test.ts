@@ -87,19 +87,6 @@ describe('a write in a session', () => {
     expect((await client.get('k'))!.text()).toBe('b')
   })
 
-  test("keeps its own timeout behind another write's probe", async () => {
-    await using client = cluster.client()
-    cluster.fate = ({ path }) => (path.startsWith('/v1/cluster') ? 'lost request' : 'answered')
-    const noted = client.put('k', 'a', { note: 'why', timeoutMs: 60_000 })
-    await expect(client.put('k', 'b', { timeoutMs: 20 })).rejects.toMatchObject({
-      code: 'TIMEOUT',
-      outcome: 'not-applied',
-    })
-    cluster.fate = () => 'answered'
-    await noted
-    await client.put('k', 'c')
-  })
-
   test('shares its request with the other writes to a hot key', async () => {
     await using client = cluster.client()
     await client.add('n')

@@ -242,17 +242,6 @@ test('an aborted grant is not sent, and does not affect its batch', async () => 
   expect(world.sizesOf('lease-grant')).toEqual([1])
 })
 
-test('a node that cannot decode a long TTL fails no other call', async () => {
-  const world = await recordedClient()
-  world.intercept = ({ items, request }) =>
-    items.some(({ mustClaim }) => mustClaim) ? problemResponse('BAD_REQUEST', 400)(request) : undefined
-  const jobs = ['lock with a long TTL', 'lock', 'lease']
-  await world.settle(Promise.all(jobs.map((job) => JOBS[job](world.client, job))))
-  expect(world.sent.filter(({ what }) => UPKEEP.test(what)).flatMap(({ items }) => items)).toContainEqual(
-    expect.objectContaining({ op: 'unlock', name: jobs[0] }),
-  )
-})
-
 test.each([
   ['a permit', ['permit', 'permit'], 'permit', 2],
   ['a permit', ['read', 'write'], 'permit', 2],

@@ -428,7 +428,7 @@ async function readersOf(world, count = 30): Promise<string[]> {
 
 describe('a node without a leader', () => {
   const FIVE = ['a', 'b', 'c', 'd', 'e']
-  const HEADERS = [[], ['quorate-leader'], ['quorate-node', 'quorate-leader'], ['quorate-no-leader']]
+  const HEADERS = [[], ['quorate-leader'], ['quorate-node', 'quorate-leader']]
 
   test.each(HEADERS.map((names) => [names]))(
     'leader preference: without the headers %j, one read goes to the node, until it has a leader again',

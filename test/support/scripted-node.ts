@@ -176,7 +176,11 @@ const statusOf = (name: string): unknown => ({
 
 const CLUSTER = {
   clusterId: '0123456789abcdef',
+  clusterVersion: 9,
   term: 3,
+  tolerance: 0,
+  comparedIndex: null,
+  difference: null,
   members: ['n1', 'n2'].map((name) => ({
     name,
     id: '8f3c8f3c8f3c8f3c',
@@ -188,6 +192,9 @@ const CLUSTER = {
     lagEntries: 0,
     reachable: true,
     version: '0.1.0',
+    supports: 9,
+    waitsFor: null,
+    standby: null,
   })),
 }
 

@@ -33,7 +33,7 @@ export function credentialProvider(options: CredentialOptions): AwsCredentialIde
   const issued = createCredentialRefreshProvider(() => issueCredentials(options), { logger })
   const provider = async () => keysOf(variable) ?? (await keysInFile()) ?? issued()
   // Without `memoized`, the SDK would keep the first result forever. It calls `invalidate` for rejected credentials.
-  return Object.assign(provider, { memoized: true, invalidate: issued.invalidate })
+  return Object.assign(provider, { memoized: true, invalidate: issued.invalidate?.bind(issued) })
 }
 
 function keysOf(valueOf: (name: string) => string | undefined): AwsCredentialIdentity | undefined {

@@ -35,21 +35,6 @@ it('is served at / to browsers, while other clients get links', async () => {
   expect((await app.server.inject({ url: '/', headers: { accept: BROWSER } })).json()).toHaveProperty('links')
 })
 
-it('has an icon URL that works without scripts, including behind a proxy', async () => {
-  const icon = '<link rel="icon" href="ui/icon.svg" /><a href="v1/openapi.json">API</a>'
-  const ask = await openPage({ 'index.html': `${HTML}${icon}`, 'icon.svg': '<svg/>' })
-  const addressesIn = async (headers = {}) =>
-    Array.from(
-      (await ask('/', { accept: BROWSER, ...headers })).payload.matchAll(/(?:href|src)="([^"]+)"/g),
-      ([, address]) => address!,
-    )
-  const [address, ...others] = await addressesIn()
-  expect(others).toEqual([])
-  expect((await ask(address!)).payload).toBe('<svg/>')
-  expect(await addressesIn({ 'x-forwarded-prefix': '/store/' })).toEqual([`/store${address}`])
-  expect(await addressesIn({ 'x-forwarded-prefix': '"><script>' })).toEqual([address])
-})
-
 it('may load and run only files from this node', async () => {
   const ask = await openPage()
   const { headers } = await ask('/', { accept: BROWSER })
@@ -82,7 +67,7 @@ it('lets browsers cache a file indefinitely if the URL has its current version',
   const page = await ask('/', { accept: BROWSER })
   expect(page.headers['cache-control']).toBe('no-cache')
   // The URL of a missing file is left unchanged.
-  const [, address = ''] = /^<script>{}<\/script><link href='ui\/look.css' \/>.*src='([^']+)'/.exec(page.payload) ?? []
+  const [, address = ''] = /^<script>{}<\/script><link href="ui\/look.css" \/>.*src="([^"]+)"/.exec(page.payload) ?? []
   expect(address).toMatch(/^ui\/app\.js\?v=[\w-]{22}$/)
   const file = await ask(`/${address}`)
   expect([file.payload, file.headers['cache-control']]).toEqual(['export {}', 'public, max-age=31536000, immutable'])
@@ -97,7 +82,7 @@ it('lets browsers cache a file indefinitely if the URL has its current version',
 it('is built as a few files that work under any path, with the licenses of bundled packages', async () => {
   const { app } = await openApp({ findUiFile: uiAssets() })
   const page = await app.server.inject({ url: '/', headers: { accept: BROWSER } })
-  const addresses = Array.from(page.payload.matchAll(/<(?:link|script)[^>]* (?:href|src)='([^']+)'/g), ([, at]) => at)
+  const addresses = Array.from(page.payload.matchAll(/<(?:link|script)[^>]* (?:href|src)="([^"]+)"/g), ([, at]) => at)
   expect(addresses).toHaveLength(4)
   for (const address of addresses) {
     expect(address).toMatch(/^ui\/.*\?v=/)

@@ -1,7 +1,6 @@
 // Serves the web UI: its files under /ui/, and its index page at / for browsers. The composition root provides the
 // files.
 import { QuorateError } from '../../../api/errors.ts'
-import { asBuffer } from '../../../lib/bytes.ts'
 import type { EndpointCall, UiFile } from '../context.ts'
 import { endpoint } from '../endpoint.ts'
 import { preferredType } from '../parsing/accept.ts'
@@ -43,7 +42,7 @@ export const webUiEndpoints = [
       if (preferredType(headers.accept, ['text/html', 'application/json']) !== 'text/html') return sendLinks(call)
       withFile(call, INDEX, (file) => {
         if (file === undefined) sendLinks(call)
-        else sendFile(call, withPathPrefix(headers['x-forwarded-prefix'], file), REVALIDATE)
+        else sendFile(call, file, REVALIDATE)
       })
     },
   }),
@@ -76,16 +75,6 @@ function sendLinks({ context, responder, request, reply }: EndpointCall): void {
   parseQuery(queryOf(request.target), [])
   const { versions, stores } = context.services
   responder.json(reply, 200, { name: 'quorate', version: versions.release, links: LINKS, store: stores?.self })
-}
-
-/** Rewrites the index page for a reverse proxy that serves this node under `path` (X-Forwarded-Prefix). */
-function withPathPrefix(path: string | string[] | undefined, file: UiFile): UiFile {
-  if (typeof path !== 'string' || !/^(?:\/[\w.~-]+)+\/?$/.test(path)) return file
-  const html = asBuffer(file.bytes)
-    .toString('utf8')
-    .replace('href="/ui/', `href="${path.replace(/\/$/, '')}/ui/`)
-  const bytes = Buffer.from(html)
-  return { ...file, bytes, gzip: undefined }
 }
 
 function sendFile({ responder, request, reply }: EndpointCall, file: UiFile, caching: string): void {
