@@ -4,8 +4,7 @@ import { diffParts } from '../../src/cli/history/line-diff.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { SEED } from '../support/seed.ts'
 
-const shown = (before, after) =>
-  diffParts(before, after).map((part) => part.map(({ sign, text }) => `${sign}${text}`).join('|'))
+const shown = (before, after) => diffParts(before, after).map((part) => part.join('|'))
 
 it('shows three lines of context, and distant changes as separate hunks', () => {
   const lines = Array.from({ length: 30 }, (_, at) => `line ${at}`)
@@ -27,7 +26,7 @@ it('transforms any text into any other', () => {
     const [before, after] = [text(), text()]
     // Short texts are shown in full, except for equal lines at either end.
     const lines = diffParts(`${before}\n!`, `${after}\n?`).flat()
-    const side = (sign) => lines.flatMap((line) => (line.sign === ' ' || line.sign === sign ? [line.text] : []))
+    const side = (sign) => lines.flatMap((line) => (line[0] === ' ' || line[0] === sign ? [line.slice(1)] : []))
     const message = `${seed}: ${JSON.stringify([before, after])}`
     expect(`${before}\n!`.endsWith(side('-').join('\n')), message).toBe(true)
     expect(`${after}\n?`.endsWith(side('+').join('\n')), message).toBe(true)
@@ -45,6 +44,6 @@ it('shows two distant changes in a long text as two changes', () => {
   expect(
     diffParts(longText('old'), changed)
       .flat()
-      .filter(({ sign }) => sign !== ' '),
+      .filter((line) => line[0] !== ' '),
   ).toHaveLength(4)
 })

@@ -50,9 +50,9 @@ function valueLines(before: Entry | undefined, after: Version | undefined, paint
   // An absent key has no lines, whereas an empty value has one empty line.
   if (before === undefined) return is.split('\n').map(added)
   if (after === undefined) return was.split('\n').map(removed)
-  const parts = diffParts(was, is).map((part) =>
-    part.map(({ sign, text }) => (sign === ' ' ? ` ${shownLine(text)}` : sign === '-' ? removed(text) : added(text))),
-  )
+  const shown = (line: string): string =>
+    line[0] === ' ' ? shownLine(line) : (line[0] === '-' ? removed : added)(line.slice(1))
+  const parts = diffParts(was, is).map((part) => part.map(shown))
   return parts.flatMap((part, at) => (at === 0 ? part : ['...'].concat(part)))
 }
 
