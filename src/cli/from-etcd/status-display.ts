@@ -1,11 +1,10 @@
 // Displays the progress of an etcd import: as a single updating line on a terminal, and as periodic lines elsewhere.
 import { write, type DataIo, type OutputStream } from '../shared/data-io.ts'
-import { printable, writeJson } from '../shared/output.ts'
+import { printable, redrawLine, writeJson } from '../shared/output.ts'
 import type { ReplicationStatus } from './follower.ts'
 
 /** Minimum interval between status lines. It is shorter for JSON, which programs consume. */
 const PAUSE_MS = { text: 10_000, json: 1_000 } as const
-const ERASE = '\r\u001B[K'
 
 export class StatusDisplay {
   readonly #io: DataIo
@@ -47,7 +46,7 @@ export class StatusDisplay {
     const text = lagText(status)
     if (this.#isLive) {
       this.#isDrawn = true
-      await write(this.#io.stderr, `${ERASE}${text}`)
+      await redrawLine(this.#io.stderr, text)
       return
     }
     const now = performance.now()
@@ -62,7 +61,7 @@ export class StatusDisplay {
 
   /** Erases the updating line. */
   async clear(): Promise<void> {
-    if (this.#isDrawn) await write(this.#io.stderr, ERASE)
+    if (this.#isDrawn) await redrawLine(this.#io.stderr, '')
     this.#isDrawn = false
   }
 }

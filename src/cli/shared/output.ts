@@ -221,4 +221,11 @@ export function printable(text: string): string {
   })
 }
 
+/**
+ * Overwrites the current line of a terminal. An empty text erases it. The text is truncated, because a line that wraps
+ * could not be erased. Some terminals report a width of 0.
+ */
+export const redrawLine = (output: OutputStream, text: string): Promise<boolean> =>
+  write(output, `\r\u001B[K${printable(text).slice(0, (output.columns || 80) - 1)}`)
+
 export const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)

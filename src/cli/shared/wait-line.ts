@@ -1,11 +1,9 @@
 // Shows on stderr what a command is waiting for: as one line that is redrawn on a terminal, and as a log otherwise.
 import { write, type OutputStream } from './data-io.ts'
-import { printable } from './output.ts'
+import { printable, redrawLine } from './output.ts'
 
 /** Without a terminal, the text is printed at most this often, and only if it has changed. */
 const LOG_MS = 5_000
-const COLUMNS_DEFAULT = 80
-const ERASE = '\r\u001B[K'
 
 export class WaitLine {
   readonly #output: OutputStream | undefined
@@ -19,9 +17,7 @@ export class WaitLine {
   async show(text: string): Promise<void> {
     const output = this.#output
     if (output === undefined) return
-    // A line that wraps could not be erased. Some terminals report a width of 0.
-    if (output.isTTY === true)
-      await write(output, ERASE + printable(text).slice(0, (output.columns || COLUMNS_DEFAULT) - 1))
+    if (output.isTTY === true) await redrawLine(output, text)
     else if (text !== this.#logged.text && performance.now() - this.#logged.atMs >= LOG_MS) {
       this.#logged = { text, atMs: performance.now() }
       await write(output, `${printable(text)}\n`)
@@ -30,6 +26,6 @@ export class WaitLine {
 
   /** Erases the line. Call it before writing any other output. */
   async end(): Promise<void> {
-    if (this.#output?.isTTY === true) await write(this.#output, ERASE)
+    if (this.#output?.isTTY === true) await redrawLine(this.#output, '')
   }
 }
