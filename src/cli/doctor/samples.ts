@@ -1,9 +1,5 @@
-// Parses the subset of the Prometheus text format that the nodes produce.
-
-export interface PrometheusSample {
-  readonly labels: Readonly<Record<string, string>>
-  readonly value: number
-}
+// The metrics of one node, and the means of its histograms.
+import { parseMetrics, type PrometheusSample, type ScrapedMetrics } from '../../ui/model/metrics.ts'
 
 const STARTED = 'process_start_time_seconds'
 /** The minimum number of observations for which a mean is reported. */
@@ -14,19 +10,12 @@ const SLOW = { observationsMin: 2, secondsMin: 0.5 }
 export class MetricSamples {
   /** When the samples were taken, by `performance.now()`. */
   readonly atMs = performance.now()
-  readonly #byName = new Map<string, PrometheusSample[]>()
+  readonly #byName: ScrapedMetrics
   readonly #before: MetricSamples | undefined
 
   /** `before` holds earlier samples of the node. They are used only if it has not restarted since. */
   constructor(text: string, before?: MetricSamples) {
-    for (const line of text.split('\n')) {
-      const [, name, labels = '', value = ''] = /^([a-z_:][\w:]*)(?:\{(.*)\})? (\S+)$/i.exec(line) ?? []
-      if (name === undefined) continue
-      const sample = { labels: parseLabels(labels), value: Number(value) }
-      const known = this.#byName.get(name)
-      if (known === undefined) this.#byName.set(name, [sample])
-      else known.push(sample)
-    }
+    this.#byName = parseMetrics(text)
     this.#before = before?.one(STARTED) === this.one(STARTED) ? before : undefined
   }
 
@@ -56,6 +45,3 @@ export class MetricSamples {
     return [this.one(`${name}_sum`) ?? 0, this.one(`${name}_count`) ?? 0]
   }
 }
-
-const parseLabels = (text: string): Record<string, string> =>
-  Object.fromEntries([...text.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].map(([, name, value]) => [name, value]))

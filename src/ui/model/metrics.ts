@@ -1,17 +1,17 @@
 // Parses the Prometheus text format, and computes rates and quantiles from two scrapes.
 
-interface Sample {
+export interface PrometheusSample {
   readonly labels: Readonly<Record<string, string>>
   readonly value: number
 }
 
-export type ScrapedMetrics = ReadonlyMap<string, readonly Sample[]>
+export type ScrapedMetrics = ReadonlyMap<string, readonly PrometheusSample[]>
 
 const LINE = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)/
 const LABEL = /([a-zA-Z_]\w*)="((?:[^"\\]|\\.)*)"/g
 
 export function parseMetrics(text: string): ScrapedMetrics {
-  const metrics = new Map<string, Sample[]>()
+  const metrics = new Map<string, PrometheusSample[]>()
   for (const line of text.split('\n')) {
     const match = LINE.exec(line)
     if (match === null) continue
@@ -27,7 +27,7 @@ export function parseMetrics(text: string): ScrapedMetrics {
   return metrics
 }
 
-type LabelFilter = (labels: Sample['labels']) => boolean
+type LabelFilter = (labels: PrometheusSample['labels']) => boolean
 const ALL: LabelFilter = () => true
 
 /** Sums the matching samples. Returns undefined if the metric does not exist. */
