@@ -10,6 +10,7 @@ import {
   FRAGMENT,
   HEADER_BYTES,
   ManifestReader,
+  maskedCrc32c,
   type ManifestVersion,
 } from './leveldb-manifest.ts'
 
@@ -58,16 +59,8 @@ function hasRecordFrom(bytes: Buffer, from: number): boolean {
   return false
 }
 
-const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
-  let crc = byte
-  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0x82f63b78 & -(crc & 1))
-  return crc
-})
-
-/** A fragment starts with the masked CRC-32C of its type and data (LevelDB's util/crc32c.h). */
+/** A fragment starts with the checksum of its type and data. */
 export function isIntact(bytes: Buffer, at: number): boolean {
-  let crc = -1
-  const end = Math.min(bytes.length, at + HEADER_BYTES + bytes.readUInt16LE(at + 4))
-  for (let next = at + HEADER_BYTES - 1; next < end; next++) crc = (crc >>> 8) ^ CRC_TABLE[(crc ^ bytes[next]!) & 255]!
-  return (((~crc >>> 15) | (~crc << 17)) + 0xa282ead8) >>> 0 === bytes.readUInt32LE(at)
+  const end = at + HEADER_BYTES + bytes.readUInt16LE(at + 4)
+  return maskedCrc32c(bytes.subarray(at + HEADER_BYTES - 1, end)) === bytes.readUInt32LE(at)
 }

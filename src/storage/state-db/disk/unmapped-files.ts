@@ -12,6 +12,7 @@ import { linkSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { Level } from 'level'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { FileSystemError } from '../../errors.ts'
+import { maskedCrc32c } from './leveldb-manifest.ts'
 
 /** The number of SSTables that LevelDB maps (`MaxMmaps` in its util/env_posix.cc). */
 const MAPS = 1000
@@ -82,7 +83,7 @@ function emptyTable(): Buffer {
   const handle = Buffer.of(0, block.length)
   const trailer = new ByteWriter()
     .uint8(0)
-    .uint32(masked(crc32c(Buffer.concat([block, Buffer.of(0)]))))
+    .uint32(maskedCrc32c(Buffer.concat([block, Buffer.of(0)])))
     .finish()
   const handles = Buffer.concat([handle, handle], 40)
   const magic = Buffer.from('57fb808b247547db', 'hex')
@@ -113,7 +114,7 @@ function manifest(): Buffer {
 /** Wraps `body` in a single log record, which must fit into the first 32 KiB block. */
 function logRecord(body: Buffer): Buffer {
   const type = Buffer.of(1)
-  const checksum = masked(crc32c(Buffer.concat([type, body])))
+  const checksum = maskedCrc32c(Buffer.concat([type, body]))
   const header = new ByteWriter()
     .uint32(checksum)
     .uint8(body.length & 0xff)
@@ -121,16 +122,3 @@ function logRecord(body: Buffer): Buffer {
     .bytes(type)
   return Buffer.concat([header.finish(), body])
 }
-
-/** CRC-32C, the checksum that LevelDB uses (RFC 3720, appendix B.4). */
-function crc32c(bytes: Uint8Array): number {
-  let crc = ~0
-  for (const byte of bytes) {
-    crc ^= byte
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0)
-  }
-  return ~crc >>> 0
-}
-
-/** Masks a checksum as LevelDB does before storing it. */
-const masked = (crc: number): number => (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0
