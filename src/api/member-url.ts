@@ -1,6 +1,7 @@
 // Adapts the client URL of a member to the network of the client that asks for it.
 import type { MemberStatus } from './json/status.ts'
 import { parseUrl } from '../lib/url.ts'
+import { isLoopbackUrl } from '../lib/loopback.ts'
 
 /** How a request reached this node. */
 export interface RequestAddress {
@@ -20,13 +21,14 @@ export interface RequestAddress {
  */
 export function memberUrl({ url, peer }: Pick<MemberStatus, 'url' | 'peer'>, request: RequestAddress): string | null {
   const advertised = parseUrl(url ?? '')
-  if (advertised === undefined || !isLoopback(advertised)) return url
+  if (advertised === undefined || !isLocal(advertised)) return url
   const local = parseUrl(request.localUrl)
   const named = parseUrl(`http://${request.authority ?? ''}`)
   const member = parseUrl(`http://${peer}`)
   if (local === undefined || named === undefined || member === undefined) return url
-  if ([local, named, member].some(isLoopback)) return url
+  if ([local, named, member].some(isLocal)) return url
   return `${local.protocol}//${member.hostname}${local.port === '' ? '' : `:${local.port}`}`
 }
 
-const isLoopback = ({ hostname }: URL): boolean => /^(?:127(?:\.\d+){3}|\[::1\]|(?:.+\.)?localhost)$/.test(hostname)
+/** Browsers and many resolvers also map every name under `localhost` to a loopback address. */
+const isLocal = ({ href, hostname }: URL): boolean => isLoopbackUrl(href) || hostname.endsWith('.localhost')

@@ -1,7 +1,8 @@
 // Detects a loopback peer address in a cluster that spans several machines. The usual cause is a line in /etc/hosts
 // that maps the machine's name to 127.0.1.1. It is only a warning, because a local proxy may forward the connections.
 import { isIP } from 'node:net'
-import { hostAndPort, unmapped } from '../lib/dual-stack.ts'
+import { hostAndPort } from '../lib/dual-stack.ts'
+import { isLoopback } from '../lib/loopback.ts'
 import type { HostResolver, Resolution } from '../lib/host-resolver.ts'
 import type { MemberInfo } from '../node/ports.ts'
 import type { ListenAddress } from './peer-server.ts'
@@ -28,7 +29,6 @@ export const resolveMembers = (resolver: HostResolver, members: readonly MemberI
     }),
   )
 
-const isLoopback = (address: string): boolean => /^(?:127(?:\.\d+){3}|::1|localhost)$/.test(unmapped(address))
 const isLocal = ({ addresses }: ResolvedMember): boolean => addresses.length > 0 && addresses.every(isLoopback)
 const isRemote = ({ addresses }: ResolvedMember): boolean => addresses.length > 0 && !addresses.some(isLoopback)
 

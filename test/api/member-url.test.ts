@@ -14,6 +14,7 @@ test('a client in the container network gets the peer host instead of a loopback
 test.each([
   ['the client uses a port published on the host', CONTAINER, { ...FROM_NETWORK, authority: '127.0.0.1:7700' }],
   ['the client uses localhost', CONTAINER, { ...FROM_NETWORK, authority: 'localhost:7700' }],
+  ['the client uses a name under localhost', CONTAINER, { ...FROM_NETWORK, authority: 'app.localhost:7700' }],
   ['a local proxy forwards the request', CONTAINER, { authority: 'example.com', localUrl: 'http://127.0.0.1:7700' }],
   ['the request names no host', CONTAINER, { ...FROM_NETWORK, authority: undefined }],
   ['the host header is malformed', CONTAINER, { ...FROM_NETWORK, authority: '#initially=[n1:7700]' }],

@@ -1,10 +1,10 @@
 // `quorate restore`: creates the data directory for the first node of a new cluster, from a backup or from a node of a
 // lost cluster.
 import { promises as fs } from 'node:fs'
+import { isLoopback } from '../../lib/loopback.ts'
 import { readKeyFiles } from '../../backup/schedule/open-archive.ts'
 import { systemClock } from '../../system-clock.ts'
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
-import { isLoopback } from '../../server/config/addresses.ts'
 import { readAdminToken } from '../../server/config/admin-token.ts'
 import { asMachines, checkMembersDead, lostClustersOf } from '../../restore/lost-members.ts'
 import { findDistrusted } from '../../restore/distrusted-state.ts'

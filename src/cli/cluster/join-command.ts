@@ -1,10 +1,11 @@
 // Builds the `quorate serve` command line for a new member from the addresses of the existing members.
 import { hasZones } from '../../api/zones.ts'
 import type { ClusterStatus, MemberStatus } from '../../client/index.ts'
-import { isLoopback, parseAddress, type Address } from '../../server/config/addresses.ts'
+import { parseAddress, type Address } from '../../server/config/addresses.ts'
 import { shellQuote } from '../../platform/shell.ts'
 import { usageError } from '../shared/output.ts'
 import { parseUrl } from '../../lib/url.ts'
+import { isLoopback } from '../../lib/loopback.ts'
 import { isHttps, type MemberSecurity } from './member-security.ts'
 
 /** Placeholder for the address of the new machine if --host is not given. */

@@ -1,10 +1,11 @@
 // The description of a cluster that `quorate init` keeps between runs, and how its arguments change it.
 import { parseBucketUrl } from '../../backup/s3/s3-address.ts'
 import { messageOf } from '../../lib/errors.ts'
+import { isLoopback } from '../../lib/loopback.ts'
 import { isMemberName, MEMBER_NAME_FORM } from '../../lib/identifiers.ts'
 import { withoutSecrets } from '../../lib/secrets.ts'
 import { isBucket } from '../../lib/url.ts'
-import { formatAddress, isLoopback, parseAddress, parseBaseUrl, type Address } from '../../server/config/addresses.ts'
+import { formatAddress, parseAddress, parseBaseUrl, type Address } from '../../server/config/addresses.ts'
 import { usageError } from '../shared/output.ts'
 
 export const PLAN_FILE = 'cluster.json'

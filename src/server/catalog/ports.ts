@@ -1,7 +1,8 @@
 // Derives a store's addresses from those of a machine, and checks whether they are free.
 import { createServer } from 'node:net'
-import { formatAddress, isLoopback, isWildcard, parseAddress, type Address } from '../config/addresses.ts'
+import { formatAddress, isWildcard, parseAddress, type Address } from '../config/addresses.ts'
 import { listenOptions } from '../../lib/dual-stack.ts'
+import { isLoopback } from '../../lib/loopback.ts'
 
 const PORT_MAX = 65_535
 

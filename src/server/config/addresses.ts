@@ -1,5 +1,5 @@
 // Parses addresses: `host:port`, `[::1]:7700`, base URLs, origins, and the list of initial members.
-import { BlockList, isIP, isIPv6 } from 'node:net'
+import { isIP, isIPv6 } from 'node:net'
 import { hostAndPort, isIPv6Wildcard } from '../../lib/dual-stack.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { withoutSecrets } from '../../lib/secrets.ts'
@@ -56,16 +56,6 @@ export const formatAddress = ({ host, port }: Address): string => hostAndPort(ho
 
 /** A string of only digits and dots is a mistyped IPv4 address, not a host name. */
 const isHostName = (host: string): boolean => HOST_NAME.test(host) && !/^[\d.]+$/.test(host)
-
-/** Whether only this machine can reach the host. */
-export function isLoopback(host: string): boolean {
-  if (!isIPv6(host)) return host === 'localhost' || (isIP(host) === 4 && host.startsWith('127.'))
-  // This recognizes every notation, and IPv4-mapped addresses.
-  const loopback = new BlockList()
-  loopback.addAddress('::1', 'ipv6')
-  loopback.addSubnet('127.0.0.0', 8)
-  return loopback.check(host, 'ipv6')
-}
 
 /** Whether the host stands for all interfaces, and so cannot be connected to. */
 export const isWildcard = (host: string): boolean => host === '0.0.0.0' || isIPv6Wildcard(host)

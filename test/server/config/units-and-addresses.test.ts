@@ -1,12 +1,6 @@
 // Tests that sizes, durations and addresses are parsed strictly, without guessing.
 import { describe, expect, it } from 'vitest'
-import {
-  AddressError,
-  formatAddress,
-  isLoopback,
-  parseAddress,
-  parseOrigins,
-} from '../../../src/server/config/addresses.ts'
+import { AddressError, formatAddress, parseAddress, parseOrigins } from '../../../src/server/config/addresses.ts'
 import {
   parseDuration,
   parseMilliseconds,
@@ -94,13 +88,6 @@ describe('addresses', () => {
 
   it('explains that an IPv6 address needs brackets', () => {
     expect(() => parse('::1')).toThrow('needs brackets and a port, such as [::1]:7700')
-  })
-
-  it('recognizes loopback addresses', () => {
-    expect(['localhost', '127.0.0.1', '127.255.0.9', '::1'].every(isLoopback)).toBe(true)
-    expect(['0:0:0:0:0:0:0:1', '::ffff:127.0.0.1', '::ffff:7f00:1'].every(isLoopback)).toBe(true)
-    expect(['::', '::ffff:10.0.0.1', '::127.0.0.1', 'fe80::1%eth0'].some(isLoopback)).toBe(false)
-    expect(['0.0.0.0', '::', '10.0.0.1', '127.example.com', 'localhost.example.com'].some(isLoopback)).toBe(false)
   })
 })
 
