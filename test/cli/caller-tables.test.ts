@@ -47,6 +47,7 @@ it('shows each lock with its waiters and a possible chain, and names only the le
       name: 'y',
       holder: holder('b'),
       account: 'shop',
+      heldMs: 1_090_000,
       waiting: 1,
       waiters: [{ owner: '', waitedMs: 0 }],
     },
@@ -55,7 +56,7 @@ it('shows each lock with its waiters and a possible chain, and names only the le
   expect(linesOf(locksText(locks, {})).slice(0, -6)).toEqual([
     'NAME|KIND|HOLDER|ACCOUNT|HELD AT LEAST|WAITERS|LEASE',
     'x|lock|a|-|30s|2|lease-a',
-    'y|lock|b|shop|-|1|lease-b',
+    'y|lock|b|shop|18m|1|lease-b',
     'y|election|c|-|0s|0|lease-c',
     '',
     'x is held by a',
@@ -73,7 +74,7 @@ it('shows each lock with its waiters and a possible chain, and names only the le
   ])
 })
 
-it.each([[[]], [[{ kind: 'lock', name: 'x', holder: holder('a'), waiting: 0 }]]])(
+it.each([[[]], [[{ kind: 'lock', name: 'x', holder: holder('a'), heldMs: 0, waiting: 0 }]]])(
   'says what it omits (%#)',
   (locks) => {
     expect(locksText(locks, {})).toMatch(
@@ -84,7 +85,7 @@ it.each([[[]], [[{ kind: 'lock', name: 'x', holder: holder('a'), waiting: 0 }]]]
 
 it('has the columns that the troubleshooting page shows', () => {
   const page = linesOf(readPage('docs/operations/troubleshooting.md'))
-  const lock = { kind: 'lock', name: 'x', holder: holder('a'), waiting: 0 }
+  const lock = { kind: 'lock', name: 'x', holder: holder('a'), heldMs: 0, waiting: 0 }
   const texts = [clientsText({ clients: [CALLER], missing: [], detailed: true }), locksText([lock], {})]
   expect(page).toEqual(expect.arrayContaining(texts.map((text) => linesOf(text)[0])))
 })

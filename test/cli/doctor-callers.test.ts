@@ -9,7 +9,7 @@ import { slowness } from '../../src/cli/doctor/checks/slowness.ts'
 import { warnings } from '../../src/cli/doctor/checks/warnings.ts'
 import { diagnose } from '../../src/cli/doctor/findings.ts'
 import { MetricSamples } from '../../src/cli/doctor/samples.ts'
-import { shortDuration } from '../../src/cli/shared/table.ts'
+import { shortDuration } from '../../src/cli/shared/units.ts'
 
 /** Two nodes report the same members. */
 function viewOf(reports, status = {}) {
@@ -158,8 +158,8 @@ describe('advice', () => {
 })
 
 it('a duration is rounded down', () => {
-  const seconds = [0.9, 119, 120, 7_199, 7_200, 172_799, 172_800]
-  expect(seconds.map((count) => shortDuration(count * 1_000)).join(' ')).toBe('0s 119s 2m 119m 2h 47h 2d')
+  const seconds = [0.9, 59.9, 60, 3_599, 3_600, 86_399, 400 * 86_400]
+  expect(seconds.map((count) => shortDuration(count * 1_000)).join(' ')).toBe('0s 59s 1m 59m 1h 23h 400d')
 })
 
 const findingsOf = (facts) => callers(viewOf({ n1: { failures: [series(facts)] } }))

@@ -12,11 +12,11 @@ const wrong = (...ahead) =>
 
 it.each([
   ['all agree', [400, -300, 900], []],
-  ['one is behind', [0, -HOUR_MS, 200], ['the clock of n2 is 60 min behind']],
-  ['one of two is ahead', [0, 24 * HOUR_MS], ['the clock of n2 is 24 h ahead']],
-  ['one of four is behind', [0, 0, 0, -20_000], ['the clock of n4 is 20 s behind']],
-  ['that of this machine is wrong', [HOUR_MS, HOUR_MS, HOUR_MS], ['the clock of this machine is 60 min behind']],
-  ['there is one node', [-HOUR_MS], ['the clocks of n1 and this machine differ by 60 min']],
+  ['one is behind', [0, -HOUR_MS, 200], ['the clock of n2 is 1h behind']],
+  ['one of two is ahead', [0, 24 * HOUR_MS], ['the clock of n2 is 1d ahead']],
+  ['one of four is behind', [0, 0, 0, -20_000], ['the clock of n4 is 20s behind']],
+  ['that of this machine is wrong', [HOUR_MS, HOUR_MS, HOUR_MS], ['the clock of this machine is 1h behind']],
+  ['there is one node', [-HOUR_MS], ['the clocks of n1 and this machine differ by 1h']],
   ['a node of an older release tells no time', [undefined, 0, 0], []],
 ])('%s', (_, ahead, expected) => {
   expect(wrong(...ahead)).toEqual(expected)
@@ -27,10 +27,11 @@ it('reads the clocks from the responses of the nodes', async () => {
   onTestFinished(() => cluster[Symbol.asyncDispose]())
   for (const node of cluster.nodes)
     node.step = (request, response, socket) => {
-      const aheadMs = node.name === 'n2' ? -HOUR_MS : 0
+      // The header has a resolution of one second, so the skew is in the middle of a minute.
+      const aheadMs = node.name === 'n2' ? -HOUR_MS - 90_000 : 0
       response.setHeader('Date', new Date(Date.now() + aheadMs).toUTCString())
       ok()(request, response, socket)
     }
   const { stdout } = await run(['doctor', '--endpoints', cluster.endpoints.join(',')])
-  expect(stdout.toString()).toContain('the clock of n2 is 60 min behind')
+  expect(stdout.toString()).toContain('the clock of n2 is 1h 1m behind')
 })

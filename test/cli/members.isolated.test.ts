@@ -365,7 +365,7 @@ describe('--wait', () => {
     ])
     expect(stderr.match(/(?<=which has joined: ).*/g)).toEqual([
       'it is behind',
-      'receiving a snapshot: 1.0 MiB so far',
+      'receiving a snapshot: 1 MiB so far',
       'receiving a snapshot: 1.0 GiB so far',
       'it is behind',
     ])

@@ -203,11 +203,11 @@ it.each([
 })
 
 it.each([
-  [12, '12 ms'],
-  [5_000, '5 s'],
-  [65_000, '1 min 5 s'],
-  [7_200_000, '2 h'],
-  [90_000_000, '1 d 1 h'],
+  [12, '12ms'],
+  [5_000, '5s'],
+  [65_000, '1m 5s'],
+  [7_200_000, '2h'],
+  [90_000_000, '1d 1h'],
 ])('%i ms are %s', (ms, text) => {
   expect(duration(ms)).toBe(text)
 })
@@ -224,5 +224,5 @@ it.each([
 
 it('describes scheduled backups of unknown age, and a gap', () => {
   expect(backupText({ baseAgeMs: null, logAgeMs: null })).toContain('not confirmed')
-  expect(backupText({ baseAgeMs: 0, logAgeMs: 5_000, gapAgeMs: 120_000 })).toMatch(/up to 5 s ago.* missing .* 2 min/)
+  expect(backupText({ baseAgeMs: 0, logAgeMs: 5_000, gapAgeMs: 120_000 })).toMatch(/up to 5s ago.* missing .* 2m/)
 })

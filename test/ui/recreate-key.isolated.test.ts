@@ -51,8 +51,8 @@ it.each([
 it.each([
   ['its own TTL has run out', { ttlMs: 10_000, isOwnTtl: true }, 'lease-not-found', 'without expiry', 'permanent'],
   ['its TTL is unknown', {}, 'lease-not-found', 'without expiry', 'permanent'],
-  ["its owner's lease is gone", { ttlMs: 60_000 }, 'lease-not-found', 'for 50 s', '50000ms'],
-  ['its lease belongs to another account', { ttlMs: 60_000 }, 'foreign-lease', 'for 50 s', '50000ms'],
+  ["its owner's lease is gone", { ttlMs: 60_000 }, 'lease-not-found', 'for 50s', '50000ms'],
+  ['its lease belongs to another account', { ttlMs: 60_000 }, 'foreign-lease', 'for 50s', '50000ms'],
 ])('a key needs a confirmation if %s', async (_, former, rejection, action, lifetime) => {
   const questions = [`Recreate ${action}`]
   expect(await recreate({ ...former, lease: 'L' }, rejection, false)).toEqual({ written: [], questions })

@@ -82,7 +82,7 @@ export const OUTAGES: Steps = {
     await session.page.locator('.card.leader').waitFor()
     const { nodes } = session.cluster
     for (const node of nodes) node.signal('SIGKILL')
-    await session.sees(/^No response for \d+ s/)
+    await session.sees(/^No response for \d+s/)
     assert.equal(await session.page.locator('.dot.good').count(), 0)
     assert.doesNotMatch(await session.page.locator('body').innerText(), /Leader|are up|tolerates/)
     await Promise.all(nodes.map((node) => node.exit()))

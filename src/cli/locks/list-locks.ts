@@ -9,7 +9,8 @@ import { EXIT, printable, writeJson } from '../shared/output.ts'
 import { readRoute } from '../shared/read-route.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { suggestedCommand, type ConnectionFlags } from '../shared/suggested-command.ts'
-import { shortDuration, tableText } from '../shared/table.ts'
+import { tableText } from '../shared/table.ts'
+import { shortDuration } from '../shared/units.ts'
 
 export const listLocks = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async (context) => {

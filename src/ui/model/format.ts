@@ -1,4 +1,6 @@
 // Formats numbers, durations and cluster states for display.
+import prettyBytes from 'pretty-bytes'
+import prettyMs from 'pretty-ms'
 import type { BackupStatus, MemberStatus } from '../../api/json/status.ts'
 
 const grouped = new Intl.NumberFormat('en-US')
@@ -7,36 +9,17 @@ export const count = (value: number): string => grouped.format(value)
 
 export const plural = (value: number, word: string): string => `${count(value)} ${word}${value === 1 ? '' : 's'}`
 
-export function size(bytes: number): string {
-  if (bytes < 1_024) return plural(bytes, 'byte')
-  // A value that would round to 1024 uses the next unit.
-  const power = Math.min(4, Math.floor(Math.log2(bytes * 1.0005) / 10))
-  const value = bytes / 1_024 ** power
-  return `${value < 10 ? value.toFixed(1).replace('.0', '') : Math.round(value)} ${['', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`
-}
-
 /** A shorter form of `size`, for table columns. */
-export const shortSize = (bytes: number): string => size(bytes).replace(/ bytes?$/, ' B')
+export const shortSize = (bytes: number): string => prettyBytes(bytes, { binary: true })
 
-const UNITS: readonly (readonly [string, number])[] = [
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['min', 60_000],
-  ['s', 1_000],
-]
+export const size = (bytes: number): string => (bytes < 1_024 ? plural(bytes, 'byte') : shortSize(bytes))
 
-/** Formats a duration with its two largest units, such as `2 h 5 min`. */
-export function duration(ms: number): string {
-  if (ms < 1_000) return `${Math.round(ms)} ms`
-  const at = UNITS.findIndex(([, length]) => ms >= length)
-  const [unit, length] = UNITS[at]!
-  const rest = UNITS[at + 1]
-  const second = rest === undefined ? 0 : Math.floor((ms % length) / rest[1])
-  return `${Math.floor(ms / length)} ${unit}${second === 0 ? '' : ` ${second} ${rest![0]}`}`
-}
+/** Formats a duration with its largest units, such as `2h 5m`. */
+export const duration = (ms: number, unitCount = 2): string =>
+  prettyMs(ms, { unitCount, secondsDecimalDigits: 0, hideYear: true })
 
 /** Formats an age with its largest unit only, for table columns. */
-export const age = (ms: number): string => (ms < 60_000 ? 'now' : duration(ms).split(' ').slice(0, 2).join(' '))
+export const age = (ms: number): string => (ms < 60_000 ? 'now' : duration(ms, 1))
 
 export type HealthLevel = 'good' | 'warning' | 'bad'
 

@@ -11,7 +11,7 @@ import { readings } from '../api-client/metrics.ts'
 
 const FORMATS: Readonly<Record<ChartUnit, (value: number) => string>> = {
   'per second': (value) => `${value < 10 && value > 0 ? value.toFixed(1) : count(Math.round(value))}/s`,
-  seconds: (value) => (value === 0 ? '0' : value < 0.01 ? `${(value * 1_000).toFixed(1)} ms` : duration(value * 1_000)),
+  seconds: (value) => (value === 0 ? '0' : value < 0.01 ? `${(value * 1_000).toFixed(1)}ms` : duration(value * 1_000)),
   entries: (value) => count(Math.round(value)),
   bytes: (value) => size(Math.round(value)),
 }

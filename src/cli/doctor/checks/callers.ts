@@ -1,6 +1,6 @@
 // Reports callers whose requests keep failing. Only failures that the cluster causes, and that continue, are a problem.
 import { keyOfCaller, type FailureSeries } from '../../../api/json/callers.ts'
-import { shortDuration } from '../../shared/table.ts'
+import { shortDuration } from '../../shared/units.ts'
 import { callerText, everyMemberOf, note, problem, type DoctorCheck, type Finding } from '../check.ts'
 
 /** An election fails fewer requests, or all of them at the same time. */

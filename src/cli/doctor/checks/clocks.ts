@@ -1,5 +1,6 @@
 // Detects clock skew. Correctness does not depend on wall clocks, but log timestamps, certificates and `restore --at`
 // do.
+import { shortDuration } from '../../shared/units.ts'
 import { nameOf, problem, type DoctorCheck } from '../check.ts'
 
 /** Allows for the one-second resolution of the Date header and for response latency. */
@@ -17,21 +18,15 @@ export const clocks: DoctorCheck = ({ answering }) => {
   return [...nodes, here].flatMap(({ name, aheadMs }) => {
     const offMs = aheadMs - median
     if (Math.abs(offMs) < SKEW_MS_MAX) return []
-    const off = `${durationText(Math.abs(offMs))} ${offMs < 0 ? 'behind' : 'ahead'}`
+    const skew = shortDuration(Math.round(Math.abs(offMs) / 1_000) * 1_000, 2)
     return [
       problem(
         nodes.length === 1
-          ? `the clocks of ${nodes[0]!.name} and this machine differ by ${durationText(Math.abs(offMs))}`
-          : `the clock of ${name} is ${off}`,
+          ? `the clocks of ${nodes[0]!.name} and this machine differ by ${skew}`
+          : `the clock of ${name} is ${skew} ${offMs < 0 ? 'behind' : 'ahead'}`,
         'timestamps in logs and backups are wrong, so "quorate restore --at" may select the wrong point in time',
         `synchronize the clock${nodes.length === 1 ? 's' : ` of ${name}`} with an NTP service such as chrony`,
       ),
     ]
   })
-}
-
-function durationText(ms: number): string {
-  const seconds = Math.round(ms / 1_000)
-  if (seconds < 120) return `${seconds} s`
-  return seconds < 7_200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3_600)} h`
 }

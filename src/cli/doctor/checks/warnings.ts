@@ -1,6 +1,6 @@
 // Quotes the warnings in the members' logs, unless another check explains them.
 import type { MemberWarning } from '../../../api/json/diagnostics.ts'
-import { shortDuration } from '../../shared/table.ts'
+import { shortDuration } from '../../shared/units.ts'
 import { everyMemberOf, note, type DoctorCheck } from '../check.ts'
 import { backups } from './backups.ts'
 import { certificates } from './certificates.ts'
