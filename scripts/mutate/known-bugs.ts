@@ -1,11 +1,13 @@
 // Applies each mutation in test/system/mutation, and runs the suites that must catch it.
 import { stdout } from 'node:process'
-import Table from 'cli-table3'
+import { tableText } from '../../src/cli/shared/table.ts'
 import type { Bug } from '../../test/system/mutation/bug.ts'
 import { BUGS } from '../../test/system/mutation/bugs.ts'
 import { MutationRunners } from '../../test/system/mutation/runner.ts'
 import { Control, detectBySimulation, type Verdict } from '../../test/system/mutation/simulation.ts'
 import { UsageError, type KnownBugOptions } from './options.ts'
+
+const HEAD = ['id', 'mutation', 'suite', 'result', 'cost', 'evidence']
 
 const shortNameOf = (suite: string): string => suite.replace(/^test\//, '').replace(/\.test\.ts$/, '')
 
@@ -27,17 +29,6 @@ function bugsNamed(wanted: readonly string[] | undefined): Bug[] {
   if (unknown.length > 0)
     throw new UsageError(`Unknown mutation: ${unknown.join(', ')}. Use --list to see all mutations.`)
   return BUGS.filter(({ id }) => wanted?.includes(id) ?? true)
-}
-
-function printTable(rows: readonly string[][]): void {
-  const table = new Table({
-    head: ['id', 'mutation', 'suite', 'result', 'cost', 'evidence'],
-    colWidths: [7, 46, 28, 10, 18, 60],
-    wordWrap: true,
-    style: { head: [], border: [] },
-  })
-  table.push(...rows)
-  stdout.write(`${table.toString()}\n`)
 }
 
 /** Returns whether every suite caught its mutations. */
@@ -92,7 +83,13 @@ export async function testKnownBugs(options: KnownBugOptions): Promise<boolean> 
   control?.close()
   runners.close()
 
-  if (only === undefined) printTable(bugs.flatMap((bug) => rows.get(bug)!))
+  if (only === undefined)
+    stdout.write(
+      tableText(
+        HEAD,
+        bugs.flatMap((bug) => rows.get(bug)!),
+      ),
+    )
   if (options.simulate) {
     const reachable = bugs.filter(({ beyondSimulation }) => beyondSimulation === undefined)
     stdout.write(
