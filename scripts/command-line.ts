@@ -1,6 +1,7 @@
 // Option parsing shared by the scripts.
 import { exit, stderr, stdout } from 'node:process'
 import { parseArgs, type ParseArgsConfig } from 'node:util'
+// oxlint-disable-next-line import/no-unassigned-import -- it changes the environment
 import './no-instance-metadata.ts'
 
 /** Parses the command line. Exits after `--help`, or with code 2 on an unknown option. */

@@ -36,8 +36,13 @@ export async function collectReports(node: QuorateNode): Promise<MemberReport[]>
   const found = await Promise.all(members.map(({ id }) => readReport(node, id)))
   // Each clock has advanced while the slowest member was awaited.
   const nowMs = performance.now()
-  return found.flat().map(({ report, atMs }) => ({ ...report, wallMs: report.wallMs + Math.round(nowMs - atMs) }))
+  return found.flat().map(({ report, atMs }) => advanced(report, nowMs - atMs))
 }
+
+const advanced = (report: MemberReport, ms: number): MemberReport => ({
+  ...report,
+  wallMs: report.wallMs + Math.round(ms),
+})
 
 /** The metrics have their own request, because they wait for the disk, whose failure the rest may have to show. */
 async function readReport(node: QuorateNode, id: NodeId): Promise<{ report: MemberReport; atMs: number }[]> {

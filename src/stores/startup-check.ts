@@ -63,7 +63,7 @@ export class StartupCheck {
           id === store &&
           child?.isVoter === true &&
           child.isListening &&
-          (child.notReady === null || child.lacksOnlySpace === true),
+          (child.notReady === null || child.lacksOnlySpace),
       )
     return [...new Set(expected.filter(({ id }) => !hasCaughtUp(id)).map(({ name }) => name))]
   }

@@ -115,7 +115,7 @@ it.each([1, 3])('sends one request to each of %i endpoints in each round, and a 
 
 it('attributes the watches to the node that has them', async () => {
   await using client = new Client({ endpoints: [cluster.urls[1]], followAdvertised: false })
-  await using _mirror = await client.mirror({ prefix: 'a' })
+  await client.mirror({ prefix: 'a' }).ready
   const reports = await gather(await startBalancer(() => 0))
   expect(reports.map(({ diagnostics }) => diagnostics.watches.used)).toEqual([0, 1, 0])
 })

@@ -145,13 +145,14 @@ it.each([
   expect(remedy).toContain(advice)
 })
 
+const findingsWithRoom = (bytes) => {
+  const room = { quorate_deletion_room_bytes: bytes }
+  return diagnose(nodesWith({ metrics: { n1: room, n2: room } }), NOW_MS)
+}
+
 it('reports once that deletions are no longer retained', () => {
-  const findings = (bytes) => {
-    const room = { quorate_deletion_room_bytes: bytes }
-    return diagnose(nodesWith({ metrics: { n1: room, n2: room } }), NOW_MS)
-  }
-  expect(findings(MiB)).toEqual([])
-  expect(findings(1_024)).toMatchObject([
+  expect(findingsWithRoom(MiB)).toEqual([])
+  expect(findingsWithRoom(1_024)).toMatchObject([
     { what: 'deletions are no longer retained', remedy: expect.stringMatching('^quorate compact') },
   ])
 })

@@ -38,7 +38,9 @@ it('reports unreadable keys and other rules, and prints the flag for a new membe
   const doctor = await quorate(adminFile, 'doctor', '--json')
   const findings = JSON.parse(doctor.stdout).filter((finding) => /jwt/i.test(JSON.stringify(finding)))
   expect(findings.map(({ level, what }) => `${level}: ${what}`).sort()).toEqual([
-    expect.stringMatching(/^note: the members differ in --jwt-issuers-file: rules \w{8} on n1(,| and) n3; rules \w{8} on n2$/),
+    expect.stringMatching(
+      /^note: the members differ in --jwt-issuers-file: rules \w{8} on n1(,| and) n3; rules \w{8} on n2$/,
+    ),
     expect.stringMatching(/^problem: n2 cannot read the keys of a JWT issuer/),
   ])
   expect(findings.find(({ level }) => level === 'note').remedy).toContain('members reload it')
@@ -82,7 +84,9 @@ it('reports members whose key files differ', async () => {
   const findings = JSON.parse(String((await run(['doctor', '--json', ...flags])).stdout))
   expect(findings.filter((finding) => /jwt/i.test(JSON.stringify(finding)))).toMatchObject([
     {
-      what: expect.stringMatching(/--jwt-issuers-file \(key file of \S+\): keys \w{8} on n1; keys \w{8} on n2; keys \w{8} on n3$/),
+      what: expect.stringMatching(
+        /--jwt-issuers-file \(key file of \S+\): keys \w{8} on n1; keys \w{8} on n2; keys \w{8} on n3$/,
+      ),
       why: expect.stringContaining('accept JWTs that others reject'),
       remedy: expect.stringContaining('members reload it'),
     },

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { Client, ClientError } from '../../src/client/index.ts'
 import { BATCH_TYPE, foundEverywhere, readsOf } from '../support/batch-responses.ts'
-import { json, ok, problem, ScriptedCluster, type Step } from '../support/scripted-node.ts'
+import { json, ok, ScriptedCluster, type Step } from '../support/scripted-node.ts'
 
 let cluster: ScriptedCluster
 let client: Client

@@ -19,7 +19,6 @@ const JOBS = {
   'shared read lock': (client) => client.readWriteLock('rw').read().then(release),
   'write lock': (client, name) => client.readWriteLock(name).write().then(release),
 }
-const UPKEEP = /^(?:lock|unlock|lease-)/
 const codeOf = (call) => call.then(String, ({ code, outcome }) => `${code} ${outcome}`)
 const holdersOf = ({ other }, count) =>
   Promise.all(times(count, async (nth) => (await other.lockInfo(`l${nth}`)).holder)).then((all) => all.filter(Boolean))

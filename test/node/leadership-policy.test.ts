@@ -50,6 +50,7 @@ class Leader {
 
   constructor(rank?: number) {
     const parts = {
+      // oxlint-disable-next-line no-misused-spread -- only the fields are needed
       ...this,
       peers: this.#peerHealth,
       transport: {
@@ -61,7 +62,7 @@ class Leader {
       isStopping: () => this.isStopping,
     }
     this.fitness = new LeaderFitness(parts)
-    this.policy = new LeadershipPolicy({ ...parts, fitness: this.fitness, rank })
+    this.policy = new LeadershipPolicy(Object.assign(parts, { fitness: this.fitness, rank }))
     this.policy.onRoleChange()
   }
 
@@ -332,14 +333,15 @@ it('a voter that has acknowledged nothing in this term is no successor, even if 
   expect(leader.fitness.successor()).toBeUndefined()
 })
 
+function start(report) {
+  const leader = new Leader()
+  leader.reports.n2 = report
+  const wait = { leader, isWanted: true, outcome: 'pending' }
+  void leader.fitness.awaitTarget('n2', () => wait.isWanted).then((obstacle) => (wait.outcome = obstacle))
+  return wait
+}
+
 describe('the wait for the target of a request', () => {
-  function start(report) {
-    const leader = new Leader()
-    leader.reports.n2 = report
-    const wait = { leader, isWanted: true, outcome: 'pending' }
-    void leader.fitness.awaitTarget('n2', () => wait.isWanted).then((obstacle) => (wait.outcome = obstacle))
-    return wait
-  }
   const BEHIND = { ...REPORT, isProgressing: false }
 
   // A round consists of a probe of two sweeps and a pause of one.

@@ -120,7 +120,7 @@ describe('a requested transfer that is interrupted at any point', () => {
       const target = cluster.followers[0]!
       const request = Promise.allSettled([cluster.node(leader).transferLeadership(target)])
       await cluster.advance(delayMs)
-      await interrupt(leader, target)
+      await Promise.resolve(interrupt(leader, target))
       const [{ reason }] = await cluster.settled(request, 10_000)
       expect([undefined, 'CONFLICT', 'NO_LEADER']).toContain(reason && (reason.code ?? reason))
       await recover(leader, target)

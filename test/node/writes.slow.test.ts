@@ -1,6 +1,5 @@
 // Tests the write path in isolation: the outcome that a caller gets for everything that can happen to its group.
 import { beforeEach, describe, expect, it } from 'vitest'
-import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { takeBatch } from '../../src/node/writes/write-groups.ts'

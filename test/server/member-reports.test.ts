@@ -27,8 +27,9 @@ const collect = (...members) =>
   })
 const timeOut = () => Promise.reject(new Error('timed out'))
 
+const diagnostics = () => ({ name: 'n4', settings: {}, faults: [] })
+
 it('omits a member without a valid report, and keeps one that only lacks its metrics', async () => {
-  const diagnostics = () => ({ name: 'n4', settings: {}, faults: [] })
   const reports = await collect(
     member('n2', { metrics: timeOut }),
     member('n1'),
@@ -41,18 +42,19 @@ it('omits a member without a valid report, and keeps one that only lacks its met
   ])
 })
 
+const slowly = () => new Promise((resolve) => setTimeout(resolve, 3_000)).then(timeOut)
+
 it('does not take the wait for a slow member for clock skew', async () => {
   vi.useFakeTimers({ toFake: ['performance', 'setTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
-  const slowly = () => new Promise((resolve) => setTimeout(resolve, 3_000)).then(timeOut)
   const reports = collect(member('n1'), member('n2', { report: slowly }))
   await vi.advanceTimersByTimeAsync(3_000)
   expect(await reports).toMatchObject([{ wallMs: 4_000 }])
 })
 
+const line = (_, at) => `quorate_http_requests_total{route="/v1/route${at % 100}",code="CODE_${at % 37}"} ${at * 7_919}`
+
 it('fits the counters of many routes and codes into a response between peers', async () => {
-  const line = (_, at) =>
-    `quorate_http_requests_total{route="/v1/route${at % 100}",code="CODE_${at % 37}"} ${at * 7_919}`
   const text = Array.from({ length: 3_000 }, line).join('\n')
   expect(text.length).toBeGreaterThan(2 * TRANSPORT_LIMITS.controlBytesMax)
   expect((await encode(text)).length).toBeLessThan(TRANSPORT_LIMITS.controlBytesMax)

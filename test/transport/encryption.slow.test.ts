@@ -8,7 +8,6 @@ import {
   waitForControlChannel,
   ENCRYPTED,
   heartbeat,
-  RecordingHandlers,
   TestCluster,
   until,
   type NodeOptions,
@@ -53,7 +52,6 @@ describe('a server without the key', () => {
 })
 
 const TLS = 0x16
-const PLAIN = 'Q'.charCodeAt(0)
 
 async function connected(nodes: readonly TestNode[]): Promise<void> {
   for (const node of nodes)
@@ -83,9 +81,6 @@ describe('between nodes', () => {
       return true
     }
   }
-
-  const open = (...numbers: readonly number[]): number[] =>
-    numbers.flatMap((number) => [...cluster.proxyOf(number).pairs].map((pair) => greetings.get(pair)!))
 
   async function restart(node: TestNode, number: number, options: NodeOptions): Promise<TestNode> {
     await node.transport.close()

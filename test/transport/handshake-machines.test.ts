@@ -1,7 +1,7 @@
 // Tests both ends of the handshake as state machines, without sockets.
 import { randomBytes } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
-import { encodeFrame, FRAME, PeerFrameReader, MAGIC, type OutgoingFrame } from '../../src/transport/frame.ts'
+import { PeerFrameReader, MAGIC, type OutgoingFrame } from '../../src/transport/frame.ts'
 import {
   CalleeHandshake,
   CallerHandshake,

@@ -48,7 +48,10 @@ export class PeerHealth {
     this.#limits = limits
   }
 
-  /** Call periodically, and before a decision that must not wait for the next call. Except for `observe`, this class is valid only on the leader. */
+  /**
+   * Call periodically, and before a decision that must not wait for the next call. Except for `observe`, this class is
+   * valid only on the leader.
+   */
   observe(): void {
     const { term, lastIndex, commitIndex, isLeader } = this.#raft
     const now = this.#clock.now()

@@ -1,9 +1,9 @@
 // KV.Txn over gRPC: comparisons, the response of each operation, and requests that are rejected before anything is
 // written.
-import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { bytes, openNode, texts, under } from './harness.ts'
 
-let etcd, node
+let etcd
 const txn = (request) => etcd.call('KV/Txn', request)
 const put = (key, value = '', more = {}) => ({ request_put: { key: bytes(key), value: bytes(value), ...more } })
 const get = (key, more = {}) => ({ request_range: { key: bytes(key), ...more } })
@@ -13,7 +13,6 @@ const value = async (key) => String((await etcd.call('KV/Range', { key: bytes(ke
 beforeAll(async () => {
   const opened = await openNode()
   etcd = opened.open()
-  node = opened.node
 })
 
 const EQUAL = 0
