@@ -169,6 +169,19 @@ it('a conflict survives further saves, and only an overwrite of the compared rev
   expect([world.stored, hasDraft(edit.state), edit.state.compared]).toEqual(['mine', false, undefined])
 })
 
+it.each(['c', undefined])('an overwrite fails if the value becomes %s while the user is asked', async (value) => {
+  const world = await opened('a')
+  const { edit } = world
+  world.type('mine')
+  world.store('b')
+  await world.run(edit.save(''))
+  const chosen = edit.state
+  world.store(value)
+  await world.run(edit.refresh())
+  expect(await world.run(edit.overwrite('', chosen))).toBe('conflict')
+  expect([world.stored, world.text, isCompared(edit.state)]).toEqual([value, 'mine', true])
+})
+
 it('a known conflict is shown by a save, without a write', async () => {
   const world = await opened('a')
   world.type('mine')

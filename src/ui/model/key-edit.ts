@@ -167,9 +167,12 @@ export class KeyEdit {
     return 'conflict'
   }
 
-  /** Replaces the change that the editor shows, but no later one. */
-  overwrite(note: string): Promise<EditOutcome> {
-    return isCompared(this.#state) && !this.#state.isWriting ? this.#put(note) : this.save(note)
+  /** Replaces the change that the editor showed when the user chose to, but no later one. */
+  async overwrite(note: string, chosen: EditState = this.#state): Promise<EditOutcome> {
+    if (chosen.stored?.revision === this.#state.stored?.revision)
+      return isCompared(this.#state) && !this.#state.isWriting ? this.#put(note) : this.save(note)
+    this.compare()
+    return 'conflict'
   }
 
   #put(note: string): Promise<EditOutcome> {

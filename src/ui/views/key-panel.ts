@@ -44,8 +44,9 @@ function isJson({ isJson: wasJson, edit }: KeySession): boolean {
 /** Checks the name and the syntax, and then writes. */
 async function saveWith(session: KeySession, action: 'save' | 'overwrite'): Promise<void> {
   const { edit } = session
-  const { key, isNew, text, stored, isWriting } = edit.state
-  if (action === 'save' ? !canSave(edit.state) : isWriting) return
+  const chosen = edit.state
+  const { key, isNew, text, stored, isWriting } = chosen
+  if (action === 'save' ? !canSave(chosen) : isWriting) return
   if (action === 'overwrite' && stored !== undefined) {
     const question = { title: `Overwrite revision ${count(stored.revision)}?`, text: 'Your version replaces theirs.' }
     if (!(await confirmAction({ ...question, action: 'Overwrite', isDangerous: true }))) return
@@ -61,7 +62,7 @@ async function saveWith(session: KeySession, action: 'save' | 'overwrite'): Prom
     text: `Line ${fault.line}: ${fault.reason}. Save anyway?`,
   }
   if (question !== undefined && !(await confirmAction({ ...question, action: 'Save' }))) return
-  const outcome = await edit[action](session.note.value)
+  const outcome = await (action === 'save' ? edit.save(session.note.value) : edit.overwrite(session.note.value, chosen))
   if (outcome === 'done') session.note.set('')
   if (outcome === 'done') notify(`Saved ${labelOf(key)}`)
   if (outcome === 'conflict')
