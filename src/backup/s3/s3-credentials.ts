@@ -26,6 +26,9 @@ interface CredentialOptions {
 export const variable = (...names: string[]): string | undefined =>
   names.map((name) => process.env[name]?.trim()).find(Boolean)
 
+/** A container's agent may have to ask STS first, for which the SDK's default of one second is too short. */
+const AGENT_TIMEOUT_MS = 5_000
+
 const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 export function credentialProvider(options: CredentialOptions): AwsCredentialIdentityProvider {
@@ -71,11 +74,16 @@ async function issueCredentials({ region, requestHandler }: CredentialOptions): 
     const roleArn = variable('AWS_ROLE_ARN')
     if (roleArn === undefined) throw new ArchiveError('NO_KEYS', 'AWS_WEB_IDENTITY_TOKEN_FILE also needs AWS_ROLE_ARN')
     const roleSessionName = variable('AWS_ROLE_SESSION_NAME') ?? 'quorate'
-    return fromWebToken({ clientConfig, webIdentityToken, roleArn, roleSessionName })().catch(credentialsError)
+    // A profile for other tools must not send the token elsewhere.
+    const endpoint = variable('AWS_ENDPOINT_URL_STS', 'AWS_ENDPOINT_URL')
+    const sts = { ...clientConfig, ignoreConfiguredEndpointUrls: true, ...(endpoint && { endpoint }) }
+    return fromWebToken({ clientConfig: sts, webIdentityToken, roleArn, roleSessionName })().catch(credentialsError)
   }
   const token = await tokenIn('AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE')
   const container = token && { awsContainerAuthorizationToken: token, awsContainerAuthorizationTokenFile: '' }
-  const provider = defaultProvider({ ...container, clientConfig, ignoreCache: true, maxRetries: 1, logger: SILENT })
+  const options = { ...container, clientConfig, ignoreCache: true, maxRetries: 1, logger: SILENT }
+  const hasAgent = variable('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI', 'AWS_CONTAINER_CREDENTIALS_FULL_URI')
+  const provider = defaultProvider({ ...options, ...(hasAgent && { timeout: AGENT_TIMEOUT_MS }) })
   return provider().catch(credentialsError)
 }
 

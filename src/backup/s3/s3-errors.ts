@@ -21,7 +21,7 @@ export class NotS3Error extends Error {
 /** A failed request. */
 export class S3Error extends ArchiveError {
   override readonly isCold: boolean
-  /** Whether there was a response with a status from 400 to 499. */
+  /** Whether the service has rejected the request for a reason that a retry does not change. */
   readonly isRejection: boolean
 
   /** @param request Completes "cannot …", as in "read a in s3://backups". */
@@ -34,7 +34,7 @@ export class S3Error extends ArchiveError {
     const message = `cannot ${request} (${[...reason].join(', ')})${advice === undefined ? '' : `; ${advice}`}`
     super(isMissing ? 'MISSING_OBJECT' : 'PLACE_FAILED', message)
     this.isCold = error.name === 'InvalidObjectState'
-    this.isRejection = status !== undefined && status >= 400 && status < 500
+    this.isRejection = status !== undefined && status >= 400 && status < 500 && status !== 408 && status !== 429
   }
 }
 

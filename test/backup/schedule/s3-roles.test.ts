@@ -1,4 +1,5 @@
 // Tests web identity and container credentials. Requests go only to mocks on loopback.
+import dns from 'node:dns'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
@@ -107,4 +108,16 @@ describe.each(['web identity', 'container'])('with %s credentials', (kind) => {
     await expect(backend.get('a')).rejects.toThrow(/abort/)
     expect(issuer.requests).toBe(1)
   })
+})
+
+test('the endpoint of a profile does not receive the web identity token', async () => {
+  const { issuer, backend } = await setup('web identity')
+  mkdirSync(join(process.env.HOME, '.aws'))
+  writeFileSync(join(process.env.HOME, '.aws', 'config'), `[default]\nendpoint_url = ${issuer.endpoint}\n`)
+  vi.stubEnv('AWS_ENDPOINT_URL_STS', undefined)
+  // The default endpoint is not on loopback, so its name must not resolve.
+  const lookup = vi.spyOn(dns, 'lookup').mockImplementation((_host, _options, done) => done(new Error('not resolved')))
+  onTestFinished(() => lookup.mockRestore())
+  await expect(backend.get('a')).rejects.toMatchObject({ code: 'NO_KEYS' })
+  expect([issuer.requests, lookup.mock.calls[0][0]]).toEqual([0, `sts.${REGION}.amazonaws.com`])
 })
