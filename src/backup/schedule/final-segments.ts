@@ -17,20 +17,20 @@ interface SegmentWriter {
   readonly preambleOf: (copy: LogCopy, after: number) => Preamble
 }
 
-/** Resolves with false if there is no base backup. Rejects with the reason if the archive cannot be continued. */
-export async function writeFinalSegments(cluster: string, writer: SegmentWriter): Promise<boolean> {
+/** Rejects with the reason if the archive cannot be continued. */
+export async function writeFinalSegments(cluster: string, writer: SegmentWriter): Promise<void> {
   const { source, archive, surveyor, history, onWritten, preambleOf } = writer
   const survey = await surveyor.survey(cluster)
-  if (survey === undefined) return false
+  if (survey === undefined) throw new Error('the destination has no complete base backup')
   if (survey.end < source.lastPurgeIndex()) throw new Error('no base backup has been completed since the last purge')
   const missing = await source.copyLog(survey.end)
-  if (missing === undefined) return true
+  if (missing === undefined) return
   if (missing === 'compacted') throw new Error('its log no longer reaches back to the end of the backups')
   try {
     await history.compareStopped(cluster, missing.state)
   } catch (error) {
     // Another node has archived even more.
-    if (error instanceof ArchiveAhead) return true
+    if (error instanceof ArchiveAhead) return
     throw error
   }
   if (!history.isConfirmed) throw new Error('it cannot confirm that the backups have the history of this cluster')
@@ -45,5 +45,4 @@ export async function writeFinalSegments(cluster: string, writer: SegmentWriter)
     onWritten()
     copy = await source.copyLog(last)
   }
-  return true
 }

@@ -57,13 +57,11 @@ it.each([
   ['cannot confirm', 'ab c', async () => Object.assign(await sourceOf('abxy'), { compactedIndex: 3 })],
   ['no longer reaches back', 'ab', async () => Object.assign(await sourceOf('abcd'), { compactedIndex: 3 })],
   ['since the last purge', 'ab', async () => Object.assign(await sourceOf('abcd'), { lastPurgeIndex: () => 4 })],
-  ['before the first base backup', undefined, () => sourceOf('ab')],
+  ['no complete base backup', undefined, () => sourceOf('ab')],
 ])('writes nothing, and reports: %s', async (reason, archived, open) => {
   const bucket = archived === undefined ? new Bucket() : await bucketOf(archived)
   const names = [...bucket.objects.keys()]
-  expect(await stop(bucket, await open())).toEqual([
-    expect.stringMatching(`^${archived === undefined ? 'this' : 'error'}.*${reason}`),
-  ])
+  expect(await stop(bucket, await open())).toEqual([expect.stringMatching(`^error.*${reason}`)])
   expect([...bucket.objects.keys()]).toEqual(names)
 })
 
