@@ -192,3 +192,10 @@ it('top compares each node with its own earlier counters, and keeps the order of
     ['n10', 10],
   ])
 })
+
+it.each(['/v1/status', '/v1/reports', '/v1/diagnostics'])('retries %s after a bad gateway', async (path) => {
+  const next = inTurn()
+  let requests = 0
+  const reports = await gather(await startBalancer(({ url }) => (url === path && requests++ % 2 === 0 ? 502 : next())))
+  expect(reports.map(({ status, unseen }) => [status.name, unseen])).toEqual(['n1', 'n2', 'n3'].map((one) => [one, []]))
+})
