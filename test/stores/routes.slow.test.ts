@@ -149,6 +149,18 @@ const member = (machines, cluster = null) =>
   copy({ isMember: true, members: machines.map((name) => `s1.${name}`), cluster })
 
 test.each([
+  ['enforce', ['n1'], 409],
+  ['enforce', ['n1', 'n4'], 200],
+  ['off', ['n1'], 200],
+])('without a peer secret, moving a store in mode %s with copies on %j gets %i', async (authMode, hosts, status) => {
+  const { ask, main } = await open({ lacksPeerSecret: true })
+  await main.update(main.ownWriter, 60_000, ({ owner }) => [storeRow(1, { owner })])
+  const report = copy({ isMember: true, members: ['s1.n1'], cluster: null, authMode })
+  main.reports = Object.fromEntries(hosts.map((name) => [name, report]))
+  expect((await ask('POST', '/s1/move', { from: 'n1', to: 'n4' })).status).toBe(status)
+})
+
+test.each([
   ['is down and the move has copied nothing', { n4: null, n1: copy(null) }, /may have data/],
   ['runs, but its node does not', { n4: copy(null) }, /n4 hosts s1/],
   ['still votes', { n4: null, n1: member(['n1', 'n4'], {}) }, /n4 hosts s1/],
