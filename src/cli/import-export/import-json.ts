@@ -83,7 +83,7 @@ export class JsonChunks {
     } catch {
       const valid = chunk.toString('utf8').split('\ufffd', 1)[0]!
       this.#count(chunk, Buffer.byteLength(valid))
-      throw new InputError(`line ${this.#line}: invalid UTF-8`)
+      throw new InputError(`line ${this.#line}: invalid UTF-8; save the input as UTF-8`)
     }
   }
 
