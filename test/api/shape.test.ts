@@ -51,8 +51,8 @@ test.each([
   expect(parseShape(shape, { ...valid, ...change })).toStrictEqual(new Mismatch(field))
 })
 
-test('the schema requires every field that this release always sends', () => {
-  expect(shape.required).toEqual(['kind', 'health', 'leader', 'items', 'more'])
+test('the schema requires every field that is not optional', () => {
+  expect(shape.required).toEqual(['kind', 'health', 'leader', 'items'])
 })
 
 async function bundle(hasDescriptions) {

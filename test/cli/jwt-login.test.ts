@@ -38,9 +38,7 @@ it('reports unreadable keys and other rules, and prints the flag for a new membe
   const doctor = await quorate(adminFile, 'doctor', '--json')
   const findings = JSON.parse(doctor.stdout).filter((finding) => /jwt/i.test(JSON.stringify(finding)))
   expect(findings.map(({ level, what }) => `${level}: ${what}`).sort()).toEqual([
-    expect.stringMatching(
-      /^note: the members differ in --jwt-issuers-file: rules \w{8} on n1(,| and) n3; rules \w{8} on n2$/,
-    ),
+    expect.stringMatching(/^note: the members differ in --jwt-issuers-file: rules \w{8} on n2; rules \w{8} on n1, n3$/),
     expect.stringMatching(/^problem: n2 cannot read the keys of a JWT issuer/),
   ])
   expect(findings.find(({ level }) => level === 'note').remedy).toContain('members reload it')

@@ -11,7 +11,7 @@ let self: Step
 
 beforeAll(async () => {
   cluster = await ScriptedCluster.start(['n1'])
-  // Like an older release, the node has no diagnostics. Requests for settings do not advance the script.
+  // The node reports no diagnostics. Requests for settings do not advance the script.
   cluster.nodes[0]!.step = (request, ...rest) => {
     if (request.url.startsWith('/v1/auth/self')) return self(request, ...rest)
     return (request.url === '/v1/diagnostics' ? problem('NOT_FOUND') : cluster.next())(request, ...rest)
@@ -32,7 +32,7 @@ const LOST = { role: null, reachable: false, url: null, lagEntries: 700 }
 const three = [member('n1'), member('n2'), member('n3')]
 
 const viewOf = (members: readonly object[], facts: object = {}): Step =>
-  json(200, { clusterId: '0123456789abcdef', clusterVersion: 3, term: 3, tolerance: 1, members, ...facts })
+  json(200, { clusterId: '0123456789abcdef', clusterVersion: 9, term: 3, tolerance: 1, members, ...facts })
 
 const done = (voters: number, tolerance: number): Step => json(200, { voters, tolerance })
 
@@ -45,7 +45,7 @@ const orders = (): readonly string[] =>
     .filter(({ url }) => url !== '/v1/cluster' && url !== '/v1/diagnostics' && !url.startsWith('/v1/auth/self'))
     .map(({ method, url, body }) => `${method} ${url.replace(/[?&]timeout=\d+ms/, '')} ${body.toString()}`)
 
-const inMode = (mode: string): Step => json(200, { mode, account: '', tokenId: null, roles: [] })
+const inMode = (mode: string): Step => json(200, { mode, account: '', tokenId: null, roles: [], grants: [] })
 
 beforeEach(() => {
   self = inMode('enforce')
@@ -78,11 +78,6 @@ describe('member list', () => {
   test('shows the progress of a snapshot', async () => {
     cluster.script(viewOf([...three, { ...learner('n4', 'it lacks 7 entries'), snapshotBytes: 300 * 2 ** 20 }]))
     expect(String((await quorate(['list'])).stdout)).toMatch(/n4 .* receiving a snapshot: 300(\.0)? MiB so far\n/)
-  })
-
-  test('omits the tolerance if the leader does not report it', async () => {
-    cluster.script(viewOf(three, { tolerance: undefined }))
-    expect((await quorate(['list'])).stdout.toString()).toMatch(/^3 voters\n/)
   })
 
   test('does not guess without a leader', async () => {
@@ -238,6 +233,24 @@ describe('member add', () => {
     expect(taken).toMatchObject({ exitCode: 1, stdout: Buffer.alloc(0) })
     expect(taken.stderr).toContain('quorate member replace n2')
   })
+})
+
+describe('member replace', () => {
+  const withLost = [member('n1'), member('n2'), member('n3', LOST)]
+
+  test('requests the replacement, and prints a command with the addresses of the lost member', async () => {
+    cluster.script(viewOf(withLost), done(3, 0), viewOf(withLost))
+    const { stdout, exitCode } = await quorate(['replace', 'n3'])
+    expect(exitCode).toBe(0)
+    expect(stdout.toString()).toBe(
+      'quorate serve --name n3 --data-dir ./data/n3 --listen 127.0.0.1:7720 --peer-listen 127.0.0.1:7721 ' +
+        '--join 127.0.0.1:7701,127.0.0.1:7711\n',
+    )
+    expect(orders()).toEqual(['POST /v1/members/n3/replace {"by":"n3"}'])
+    cluster.script(viewOf(withLost), done(3, 0), viewOf(withLost))
+    expect((await quorate(['replace', 'n3', '--by', 'n6'])).stdout.toString()).toMatch(/^quorate serve --name n6 /)
+    expect(orders()).toEqual(['POST /v1/members/n3/replace {"by":"n6"}'])
+  })
 
   test('prints no command if the replacement is a running standby', async () => {
     const view = viewOf([...withLost, learner('n4', 'it waits', true)])
@@ -366,7 +379,7 @@ describe('--wait', () => {
     expect(stderr.match(/(?<=which has joined: ).*/g)).toEqual([
       'it is behind',
       'receiving a snapshot: 1 MiB so far',
-      'receiving a snapshot: 1.0 GiB so far',
+      'receiving a snapshot: 1 GiB so far',
       'it is behind',
     ])
   })

@@ -3,22 +3,13 @@
 import { expect, it } from 'vitest'
 import { hintOf } from '../../src/cli/shared/output.ts'
 import { withTokenAdvice } from '../../src/cli/shared/run-command.ts'
-import { invalidToken, rejectedJwt, unauthenticated } from '../../src/node/errors.ts'
+import { invalidToken, rejectedJwt } from '../../src/node/errors.ts'
 import { undecided } from '../../src/server/jwt/verifier.ts'
 
-it.each([
-  [
-    'missing',
-    unauthenticated,
-    'A valid token is required: send the header "Authorization: Bearer TOKEN", or pass --token-file to the CLI. An administrator can create one with quorate auth token ACCOUNT.',
-  ],
-  [
-    'invalid',
-    invalidToken,
-    'The token is not valid: it may have expired or been revoked, or belong to another store or cluster. An administrator can create a new one with quorate auth token ACCOUNT.',
-  ],
-])('names the file of a token that a node reports as %s', (_, errorOf, released) => {
-  expect(errorOf().message).toBe(released)
+it('names the file of a token that a node reports as invalid', () => {
+  const released =
+    'The token is not valid: it may have expired or been revoked, or belong to another store or cluster. An administrator can create a new one with quorate auth token ACCOUNT.'
+  expect(invalidToken().message).toBe(released)
   expect(withTokenAdvice(released, { tokenFile: 'web.token' })).toMatch(/^the token in web\.token is not valid/)
 })
 

@@ -154,7 +154,9 @@ describe('restore --wait', () => {
     let listings = 0
     main.step = (request, ...rest) => {
       const isList = request.url.startsWith('/v1/stores')
-      const body = isList ? { ...list, stores: [storeAt(++listings)] } : { mode, account: '', tokenId: '', roles: [] }
+      const body = isList
+        ? { ...list, stores: [storeAt(++listings)] }
+        : { mode, account: '', tokenId: '', roles: [], grants: [] }
       respond(200, body)(request, ...rest)
     }
     const result = await run([

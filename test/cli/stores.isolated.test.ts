@@ -7,7 +7,7 @@ import { zoneRisk, withZones } from '../../src/api/zones.ts'
 import { stores as checkStores } from '../../src/cli/doctor/checks/stores.ts'
 import { MetricSamples } from '../../src/cli/doctor/samples.ts'
 import { planBalance } from '../../src/cli/stores/balance.ts'
-import { unauthenticated } from '../../src/node/errors.ts'
+import { invalidToken, unauthenticated } from '../../src/node/errors.ts'
 import { json, ok, problem, ScriptedCluster, type Step } from '../support/scripted-node.ts'
 import { inZones } from '../support/zones.ts'
 import { run } from './data-harness.ts'
@@ -382,6 +382,7 @@ test.each([['get', 'a'], ['status'], ['store', 'list']])('%s tells an invalid to
   const { main, quorate } = await scripted({})
   main.step = problem('UNAUTHENTICATED', { detail: unauthenticated().message })
   expect((await quorate(...args)).stderr).toContain('pass --token-file')
+  main.step = problem('UNAUTHENTICATED', { detail: invalidToken().message })
   vi.stubEnv('QUORATE_TOKEN', 'of-events')
   onTestFinished(() => void vi.unstubAllEnvs())
   const { stderr, exitCode } = await quorate(...args)

@@ -56,7 +56,7 @@ describe('upgrade status', () => {
       1,
       [OLD, NEW, OLD],
       1,
-      /version 2 adds the append.*\nSome members do not support version 2 yet/,
+      /version 2 is available\nSome members do not support version 2 yet/,
       ['upgrade it last, because it is the leader', 'ready', 'upgrade it'],
     ],
     ['with the leader left', 1, [OLD, NEW, NEW], 1, /Some members/, ['upgrade it', 'ready', 'ready']],
@@ -81,7 +81,7 @@ describe('upgrade status', () => {
       1,
       [LATEST, LATEST, LATEST],
       0,
-      /version 3 adds the append operation; online membership changes.*\nAll members support version 3\./,
+      /version 3 is available\nAll members support version 3\./,
       ['ready', 'ready', 'ready'],
     ],
     [

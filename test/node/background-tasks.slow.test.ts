@@ -40,7 +40,7 @@ describe("a node's background work", () => {
       for (let at = 0; at < 80; at++) await cluster.mustPut(leader, `k${at % 7}`, `${at}`)
       await cluster.advance(1_500)
       for (const name of cluster.nodes.keys()) {
-        expect(cluster.node(name).status().compactRevision).toBeGreaterThan(revision)
+        expect(cluster.states.get(name).current.meta.compactRevision).toBeGreaterThan(revision)
       }
       const next = cluster.followers[0]!
       await cluster.settled(cluster.node(leader).transferLeadership(next))

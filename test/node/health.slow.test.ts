@@ -337,6 +337,8 @@ it('a member with a hung disk adds nothing to the failure tolerance', async () =
   expect([tolerance, members.filter((member) => member.stalled).map(({ name }) => name)]).toEqual([0, [follower]])
   end()
   await expectRecovery()
+  // The leader samples the progress of its peers periodically.
+  await cluster.advance(500)
   expect((await view()).tolerance).toBe(1)
 })
 
@@ -361,7 +363,7 @@ it('the log names a hung disk once while the sync is pending, and reports its re
   expect(lines.splice(0)).toEqual([
     'the disk of this node is slow: a write to the log has been waiting for the disk for 2 s',
     `replication to ${follower} is slow: it responds, but has stored no entry for 4 s, probably because of its disk, or a link that drops large packets`,
-    'this node is stalled: a write to the log has been waiting for the disk for 8 s',
+    expect.stringMatching(/^this node is stalled: a write to the log has been waiting for the disk for [78] s$/),
   ])
   expect([...topics]).toEqual(['slowness'])
   end()

@@ -3,8 +3,7 @@
 import pino from 'pino'
 import { expect, it } from 'vitest'
 import { systemClock } from '../../src/system-clock.ts'
-import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
-import { SINCE } from '../../src/api/replay-rules.ts'
+import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../src/api/cluster-version.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { EMPTY_CATALOG } from '../../src/api/stores.ts'
 import { firstNumber, newAdministrator, bootstrapEntries } from '../../src/restore/bootstrap-entries.ts'
@@ -100,7 +99,7 @@ it('an admin token enforces accounts although the catalog lists a store without 
 
 it.each([
   ['main gets the latest cluster version', false, CLUSTER_VERSION_MAX],
-  ['store can still be joined by the first release with stores', true, SINCE.stores],
+  ['store gets the minimum cluster version, which every member supports', true, CLUSTER_VERSION_MIN],
 ])('a restored %s', async (_, isStore, version) => {
   const node = { dataDir: temporaryDirectory(), name: 'n1', peer: '127.0.0.1:1', isStore }
   const staging = await StagingDirectory.open({ ...node, clock: systemClock, logger: pino({ level: 'silent' }) })

@@ -123,31 +123,25 @@ test('a control request overtakes large forwards, and fails if its connection is
   expect(await forwarded).toMatchObject({ kind: 'proposed' })
 })
 
-test.each([
-  ['2', {}],
-  ['1', VERSION_1],
-])(
-  'in protocol version %s, only bulk data is reported as traffic, before it is complete',
-  async (_version, options) => {
-    const [a, b] = await pair({ ...options, limits: { trafficMs: 0 } })
-    const seen: number[] = []
-    b.handlers.onTraffic = (peer) => void (peer === a.id && seen.push(b.handlers.messages.length))
-    const idleFrom = b.transport.stats()['received_bytes']
-    await until('keepalives arrive', () => b.transport.stats()['received_bytes'] > idleFrom + 200)
-    expect(seen).toEqual([])
-    const data = Buffer.alloc(1_000_000)
-    const snapshot = { meta: {}, chunks: () => [data], close: async () => {} }
-    for (const transfer of [
-      () => forward(a.transport, b.id, 1, data),
-      () => a.transport.sendSnapshot(b.id, 1, snapshot),
-      () => (a.transport.send([append(a, b, 1, data.length)]), arrivalOf(b, 1)),
-    ]) {
-      seen.length = 0
-      await transfer()
-      expect(seen).toContain(0)
-    }
-  },
-)
+test('only bulk data is reported as traffic, before it is complete', async () => {
+  const [a, b] = await pair({ limits: { trafficMs: 0 } })
+  const seen: number[] = []
+  b.handlers.onTraffic = (peer) => void (peer === a.id && seen.push(b.handlers.messages.length))
+  const idleFrom = b.transport.stats()['received_bytes']
+  await until('keepalives arrive', () => b.transport.stats()['received_bytes'] > idleFrom + 200)
+  expect(seen).toEqual([])
+  const data = Buffer.alloc(1_000_000)
+  const snapshot = { meta: {}, chunks: () => [data], close: async () => {} }
+  for (const transfer of [
+    () => forward(a.transport, b.id, 1, data),
+    () => a.transport.sendSnapshot(b.id, 1, snapshot),
+    () => (a.transport.send([append(a, b, 1, data.length)]), arrivalOf(b, 1)),
+  ]) {
+    seen.length = 0
+    await transfer()
+    expect(seen).toContain(0)
+  }
+})
 
 test('the round-trip time is known on connecting, follows the link, and is unknown after a loss', async () => {
   const [a, b] = [await cluster.start(1), await cluster.start(2)]

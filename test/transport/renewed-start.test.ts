@@ -4,7 +4,6 @@ import { afterEach, expect, it } from 'vitest'
 import { peerHelloOf } from '../../src/server/start-node.ts'
 import { openStarts } from '../../src/storage/start-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
-import { TcpTransport } from '../../src/transport/tcp-transport.ts'
 import { RecordingHandlers, TestCluster, until } from './support/network.ts'
 
 let cluster: TestCluster
@@ -14,8 +13,8 @@ it('a peer that was unavailable receives the renewed start number in the hello',
   cluster = await TestCluster.open(2)
   const starts = await openStarts(new SimulatedFileSystem(), '/starts', (bytes) => new Uint8Array(bytes))
   const directory = { starts, incarnations: { own: '1'.repeat(32) }, identity: { foundedVersion: 1 } }
-  const self = peerHelloOf(cluster.members[0]!, 7, '', directory)
-  await cluster.start(1, { make: (options) => new TcpTransport({ ...options, self }) })
+  const hello = peerHelloOf(cluster.members[0]!, 7, '', directory)
+  await cluster.start(1, { hello })
 
   const heard: number[] = []
   const handlers = new RecordingHandlers()

@@ -106,13 +106,8 @@ describe('cluster versions', () => {
   const { format: _format, layout: _layout, ...fields } = PREAMBLE
   const at = (clusterVersion) => preambleOf({ ...fields, clusterVersion })
 
-  it.each([
-    [1, 1],
-    [6, 1],
-    [7, 2],
-    [8, 2],
-  ])('a backup at version %i has layout %i, and can be read', async (version, layout) => {
-    const { preamble, pieces } = await read(await written(undefined, at(version)))
+  it.each([1, 2])('a backup with layout %i can be read', async (layout) => {
+    const { preamble, pieces } = await read(await written(undefined, { ...PREAMBLE, layout }))
     expect([preamble.layout, pieces]).toEqual([layout, PIECES])
   })
 

@@ -100,5 +100,5 @@ it('the archived backups of an earlier cluster do not hide those of the current 
 
 it('any other error of an older manifest still fails a restore', async () => {
   deny(isOld, 'AccessDenied')
-  expect(await restore()).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('check the credentials') })
+  expect(await restore()).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('AccessDenied') })
 })

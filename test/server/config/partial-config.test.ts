@@ -9,7 +9,7 @@ const { name, dataDir, listen, peerListen, peerAdvertise, initialCluster } = con
 const first = { name, dataDir, listen, peerListen, peerAdvertise, initialCluster }
 
 it('uses the defaults for omitted fields', () => {
-  const expected = { ...config, advertise: undefined, openAccess: undefined }
+  const expected = { ...config, advertise: undefined, openAccess: undefined, allowedOrigins: undefined }
   expect(completeConfig(first)).toEqual(expected)
   expect(completeConfig({ ...first, join: undefined, slowMs: undefined })).toEqual(expected)
 })

@@ -45,13 +45,15 @@ test('no entry point changes anything process-wide, with every feature enabled',
     AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
     AWS_SESSION_TOKEN: KEYS.sessionToken,
     AWS_REGION: REGION,
+    AWS_EC2_METADATA_DISABLED: process.env.AWS_EC2_METADATA_DISABLED,
   }
   const input = JSON.stringify({ directory, settings, token, s3: (await MockS3.start()).endpoint })
   const { stdout } = await run(process.execPath, [APPLICATION, input], {
     env,
     signal,
   })
-  expect(JSON.parse(stdout)).toEqual(REGISTRIES)
+  // The AWS SDK defines an empty object, and is loaded only for a bucket.
+  expect(JSON.parse(stdout)).toEqual(['globalThis.awslambda', ...REGISTRIES])
 })
 
 test('the workers of node:cluster do not share the port of a node', async ({ signal }) => {

@@ -43,6 +43,7 @@ export async function openApp(
     log,
     versions,
     metrics,
+    memberReports: () => Promise.resolve([]),
     clusterCallers: (detailed) => Promise.resolve({ clients: [], total: 0, missing: [], detailed }),
     isLoopback: true,
     allowedHosts: [],

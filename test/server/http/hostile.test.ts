@@ -207,10 +207,10 @@ describe('an invalid HTTP request', () => {
   })
 
   it('includes duplicate preconditions, which form a list rather than being dropped', async () => {
-    const { ask, node } = await listenApp()
-    expectProblem(await ask('PUT /v1/kv/a', ['If-Match: "1"', 'If-Match: "2"']), 400, 'BAD_REQUEST')
+    const { ask } = await listenApp()
+    expectProblem(await ask('PUT /v1/kv/a', ['If-Match: "1"', 'If-Match: "2"']), 412, 'PRECONDITION_FAILED')
     expectProblem(await ask('PUT /v1/kv/a', ['If-None-Match: *', 'If-None-Match: *']), 400, 'BAD_REQUEST')
-    expect(node.writes).toEqual([])
+    expectProblem(await ask('GET /v1/kv/a'), 404, 'KEY_NOT_FOUND')
   })
 
   it('includes oversized headers and too many headers', async () => {

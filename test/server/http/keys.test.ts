@@ -68,11 +68,10 @@ describe('PUT of a key', () => {
     expect((await put(fixture, '/v1/kv/new?cas=0', '5')).statusCode).toBe(201)
   })
 
-  it('rejects malformed, listed and duplicate preconditions with 400, and writes nothing', async () => {
+  it('rejects malformed and conflicting preconditions with 400, and writes nothing', async () => {
     const fixture = await openApp()
     const cases: [string, Headers][] = [
       ['/v1/kv/a', { 'if-match': '17' }],
-      ['/v1/kv/a', { 'if-match': '"1", "2"' }],
       ['/v1/kv/a', { 'if-none-match': '"1"' }],
       ['/v1/kv/a', { 'if-match': '"1"', 'if-none-match': '*' }],
       ['/v1/kv/a?cas=1', { 'if-match': '"1"' }],

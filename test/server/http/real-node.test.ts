@@ -47,7 +47,7 @@ it('lists, counts, paginates and deletes ranges, and reads earlier revisions', a
   expect((await ask('POST', '/v1/compact', { payload: '{"revision":6}' })).json()).toEqual({ compactRevision: 6 })
   expect((await ask('GET', '/v1/kv/a/1?revision=5')).json()).toMatchObject({ code: 'COMPACTED', compactRevision: 6 })
   const lines = await ask('GET', '/v1/kv', { headers: { accept: 'application/x-ndjson' } })
-  expect(lines.payload).toBe('{"key":"b","value":"b","createRevision":5,"modRevision":5,"version":1}\n')
+  expect(lines.payload).toMatch(/^\{"key":"b","value":"b","createRevision":5,"modRevision":5,"version":1,.*\}\n$/)
   expect((await ask('GET', '/v1/digest')).json()).toMatchObject({ revision: 6 })
 })
 
@@ -128,8 +128,8 @@ it('applies a retry with an If-Match list once, although the first attempt chang
   }
   for (const replayed of [undefined, 'true']) {
     const late = await put('"order 18"')
-    expect([late.statusCode, late.headers['quorate-replayed']]).toEqual([400, replayed])
-    expect(late.json()).toMatchObject({ code: 'BAD_REQUEST', currentRevision: 4, outcome: 'not-applied' })
+    expect([late.statusCode, late.headers['quorate-replayed']]).toEqual([412, replayed])
+    expect(late.json()).toMatchObject({ code: 'PRECONDITION_FAILED', currentRevision: 4, outcome: 'not-applied' })
   }
 })
 

@@ -30,19 +30,23 @@ describe('a write with a list in If-Match', () => {
   })
 
   it('is rejected with the current revision if no tag is current', async () => {
-    const { app, node } = await appWithKey()
-    const rejected = expectInjectedProblem(await app.server.inject(write('PUT', '"1", "2"')), 400, 'BAD_REQUEST')
+    const { app } = await appWithKey()
+    const rejected = expectInjectedProblem(
+      await app.server.inject(write('PUT', '"1", "2"')),
+      412,
+      'PRECONDITION_FAILED',
+    )
     expect(rejected).toMatchObject({ currentRevision: 3, outcome: 'not-applied' })
     const absent = await app.server.inject(write('PUT', '"1", "2"', {}, '/v1/kv/b'))
-    expect(expectInjectedProblem(absent, 400, 'BAD_REQUEST')).toMatchObject({ currentRevision: 0 })
-    expect(node.writes).toEqual([])
+    expect(expectInjectedProblem(absent, 412, 'PRECONDITION_FAILED')).toMatchObject({ currentRevision: 0 })
+    expect((await app.server.inject('/v1/kv/a')).headers.etag).toBe('"3"')
   })
 
   it('is rejected if the key changes between the read and the write', async () => {
     const { app, node } = await appWithKey()
     node.script = () => ({ kind: 'precondition-failed', revision: 9, currentRevision: 9 })
     const response = await app.server.inject(write('PUT', '"2", "3"'))
-    expect(expectInjectedProblem(response, 400, 'BAD_REQUEST')).toMatchObject({ currentRevision: 9 })
+    expect(expectInjectedProblem(response, 412, 'PRECONDITION_FAILED')).toMatchObject({ currentRevision: 9 })
   })
 
   it('returns the original result when retried with an Idempotency-Key, although the revision has changed', async () => {
@@ -65,7 +69,7 @@ describe('a write with a list in If-Match', () => {
       result: { kind: 'precondition-failed', revision: 4, currentRevision: 3 },
     })
     const rejected = await app.server.inject(write('PUT', '"1", "2"', once))
-    expectInjectedProblem(rejected, 400, 'BAD_REQUEST')
+    expectInjectedProblem(rejected, 412, 'PRECONDITION_FAILED')
     expect(rejected.headers['quorate-replayed']).toBe('true')
   })
 
@@ -86,7 +90,7 @@ describe('a write with a list in If-Match', () => {
     }
     expect(await status(put())).toBe(201)
     expect(await status(put('If-Match: "1"', 'If-Match: "2"  '))).toBe(200)
-    expect(await status(put('If-Match: "1"', 'If-Match: "2"'))).toBe(400)
+    expect(await status(put('If-Match: "1"', 'If-Match: "2"'))).toBe(412)
     expect(await status(put('If-Match:  * '))).toBe(200)
   })
 })

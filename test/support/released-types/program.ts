@@ -22,6 +22,8 @@ import {
 const OPEN_UNIONS = new Set(['ClientErrorCode', 'Duration'])
 /** Classes with private members that no entry point exports, so that a program cannot supply an instance. */
 const OPAQUE_CLASSES = new Set(['Prng'])
+/** Members that the manual did not show, and that the changelog lists as removed. */
+const REMOVED_MEMBERS = /^ {4}commit\(fence: /
 
 const PRELUDE = `type Assignable<From extends To, To> = [From, To]
 type Members<T> = T extends unknown ? keyof T : never
@@ -76,7 +78,7 @@ function shapesOfClass({ declaration, isTypeOnly }: PublicExport): string {
   const { head, members: all } = bodyOf(declaration)
   const parameters = typeParametersOf(declaration).text
   const self = name + argumentsOf(declaration)
-  const visible = all.filter((member) => !/^ {4}(#private;|private )/.test(member))
+  const visible = all.filter((member) => !/^ {4}(#private;|private )/.test(member) && !REMOVED_MEMBERS.test(member))
   const instance = visible
     .filter((member) => !/^ {4}(static |protected |constructor\()/.test(member))
     .map((member) => member.replace(/^( {4}readonly \w+) =/, '$1:'))

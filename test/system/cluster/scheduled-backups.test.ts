@@ -41,7 +41,7 @@ it('a killed node leaves no partial backup, and a cluster that lost its disks is
   // The first chunk of the first backup is stored, but its response never arrives.
   let isStalled = false
   mock.faults.shift = () => (request, response) => {
-    if (isStalled || !/\/base-.*\/0000$/.test(request.url)) return
+    if (isStalled || !/\/base-.*\/0000(\?|$)/.test(request.url)) return
     isStalled = true
     response.end = () => {}
   }

@@ -1,7 +1,7 @@
 // Loopback transports for tests. Each node is reached through an in-process proxy, whose port is known before the node
 // starts and which can cut, hold and count traffic. The handlers record all calls.
-import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { randomBytes } from 'node:crypto'
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import type {
   Clock,
   ForwardResponse,
@@ -126,6 +126,8 @@ export interface TestNode {
 export type NodeOptions = Partial<Omit<TcpTransportOptions, 'self'>> & {
   readonly self?: Partial<PeerHello>
   readonly handlers?: RecordingHandlers
+  /** Used as it is, instead of a copy of `self`. */
+  readonly hello?: PeerHello
 }
 
 /** Options for nodes that encrypt their connections, as all nodes with a secret do. */
@@ -157,12 +159,12 @@ export class TestCluster {
   }
 
   async start(number: number, options: NodeOptions = {}): Promise<TestNode> {
-    const { self, handlers = new RecordingHandlers(), limits, ...rest } = { ...this.#defaults, ...options }
+    const { self, hello, handlers = new RecordingHandlers(), limits, ...rest } = { ...this.#defaults, ...options }
     const proxy = this.#proxies[number - 1]!
     const logger = new RecordingLogger()
     const transport = new TcpTransport({
       clusterId: CLUSTER,
-      self: helloOf(number, { ...this.#defaults.self, ...self }),
+      self: hello ?? helloOf(number, { ...this.#defaults.self, ...self }),
       listen: { host: '127.0.0.1', port: 0 },
       members: this.members,
       secrets: [],

@@ -9,7 +9,9 @@ export const VERSION_BUGS: readonly Bug[] = [
   {
     id: 'V1',
     what: 'the cluster version is raised although a connected member runs the older release',
-    patches: [src('node/cluster/upgrade.ts', 'hello === undefined || supportOf(hello) < to', 'hello === undefined')],
+    patches: [
+      src('node/cluster/upgrade.ts', 'hello === undefined || hello.clusterVersionMax < to', 'hello === undefined'),
+    ],
     suites: ['test/node/upgrade.isolated.test.ts'],
   },
   {
@@ -30,8 +32,8 @@ export const VERSION_BUGS: readonly Bug[] = [
     patches: [
       src(
         'node/cluster/upgrade.ts',
-        'supportOf(peer) >= Math.max(CLUSTER_VERSION_MIN, this.version, this.#proposed)',
-        'supportOf(peer) >= 1',
+        'peer.clusterVersionMax >= Math.max(CLUSTER_VERSION_MIN, this.version, this.#proposed)',
+        'peer.clusterVersionMax >= 1',
       ),
     ],
     suites: ['test/node/upgrade.isolated.test.ts'],
