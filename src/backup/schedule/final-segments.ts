@@ -9,7 +9,7 @@ import type { ChainSurveyor } from './chain-survey.ts'
 import { ArchiveAhead, type HistoryCheck, type OwnHistory } from './history-check.ts'
 
 interface SegmentWriter {
-  readonly source: Pick<OwnHistory, 'copyLog'> & { lastPurgeIndex(): number }
+  readonly source: Pick<OwnHistory, 'copyLog'> & { lastPurgeIndex(): number; hasHadKeys(): boolean }
   readonly archive: Archive
   readonly surveyor: ChainSurveyor
   readonly history: HistoryCheck
@@ -21,6 +21,7 @@ interface SegmentWriter {
 export async function writeFinalSegments(cluster: string, writer: SegmentWriter): Promise<void> {
   const { source, archive, surveyor, history, onWritten, preambleOf } = writer
   const survey = await surveyor.survey(cluster)
+  if (survey === undefined && !source.hasHadKeys()) return
   if (survey === undefined) throw new Error('the destination has no complete base backup')
   if (survey.end < source.lastPurgeIndex()) throw new Error('no base backup has been completed since the last purge')
   const missing = await source.copyLog(survey.end)

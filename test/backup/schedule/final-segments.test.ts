@@ -65,6 +65,10 @@ it.each([
   expect([...bucket.objects.keys()]).toEqual(names)
 })
 
+it('a store that never had a key needs no base backup', async () => {
+  expect(await stop(new Bucket(), await sourceOf(''))).toEqual([])
+})
+
 /** Makes each segment hold one entry. */
 function withSmallSegments(source) {
   const copyLog = source.copyLog.bind(source)

@@ -32,6 +32,7 @@ export class SchedulerHarness {
       claimBackupAssignment: () => source.claimBackupAssignment(),
       summarizeState: (timeoutMs: number) => source.summarizeState(timeoutMs),
       lastPurgeIndex: () => source.lastPurgeIndex(),
+      hasHadKeys: () => source.hasHadKeys(),
       copyLog: (index: number): Promise<LogCopy | 'compacted' | undefined> => source.copyLog(index),
       copyState: async (timeoutMs: number): Promise<StateCopy> => {
         this.#working++

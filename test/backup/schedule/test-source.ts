@@ -162,6 +162,10 @@ export class TestSource implements BackupSource {
     return this.#states.current.purges.lastIndex
   }
 
+  hasHadKeys(): boolean {
+    return this.revision > 1
+  }
+
   copyLog(index: number) {
     const read = ({ first, last }: { first: number; last: number }) =>
       Promise.resolve(

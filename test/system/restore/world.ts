@@ -147,6 +147,7 @@ export class World {
       summarizeState: (timeoutMs) => node.summarizeState(timeoutMs),
       copyState: (timeoutMs) => node.copyState(timeoutMs),
       lastPurgeIndex: () => node.lastPurgeIndex(),
+      hasHadKeys: () => node.hasHadKeys(),
       copyLog: async (index) => {
         const copy = await node.copyLog(index)
         return typeof copy === 'object'
