@@ -182,6 +182,15 @@ it.each(['c', undefined])('an overwrite fails if the value becomes %s while the 
   expect([world.stored, world.text, isCompared(edit.state)]).toEqual([value, 'mine', true])
 })
 
+it('a shortened value is a draft, and a deletion does not remove a change that was not shown', async () => {
+  const world = await opened('abc')
+  world.type('ab')
+  world.store('theirs')
+  await world.run(world.edit.refresh())
+  expect(await world.run(world.edit.remove())).toBe('conflict')
+  expect([world.text, world.stored, isCompared(world.edit.state)]).toEqual(['ab', 'theirs', true])
+})
+
 it('a known conflict is shown by a save, without a write', async () => {
   const world = await opened('a')
   world.type('mine')

@@ -84,7 +84,7 @@ test('each word is counted once, even though the master, its tasks and the comma
     const { holder } = await client.lockInfo(`${prefix}master`)
     return holder?.owner.includes(`:${first.child.pid}/`)
   })
-  const begin = (module, ...args) => start(folder, 'mapreduce', module, 'input', '--tasks', '0', '--out', ...args)
+  const begin = (module, ...args) => start(folder, 'mapreduce', module, 'input', '--tasks', '0', '--output', ...args)
   const command = begin('words.mjs', 'result', '--split-size', '100', '--reducers', '3')
   await until('it has done a task, and has another one', async () => {
     const keys = await keysIn(prefix)
@@ -148,7 +148,7 @@ export const reduce = (word, counts) => [...counts].reduce((sum, count) => sum +
 async function startHeld(folder, workers) {
   for (const worker of workers) await until('the worker is ready', () => worker.output.includes('ready for 1 task'))
   const sizes = ['--split-size', '12', '--reducers', '1']
-  const command = start(folder, 'mapreduce', 'words.mjs', 'input', '--workers', '0', '--out', 'result', ...sizes)
+  const command = start(folder, 'mapreduce', 'words.mjs', 'input', '--tasks', '0', '--output', 'result', ...sizes)
   await until(
     () => `all other map tasks are done: ${[...workers, command].map(({ output }) => output).join('')}`,
     async () => (await keysIn(poolOf(folder))).filter((key) => key.includes('/done/map-')).length === 40,
@@ -238,7 +238,7 @@ test('workers that cannot reach each other do not block a job', async () => {
   }
   for (const worker of workers) await until('the worker is ready', () => worker.output.includes('ready for 1 task'))
   const sizes = ['--split-size', '300', '--reducers', '1']
-  const command = start(folder, 'mapreduce', 'words.mjs', 'input', '--workers', '0', '--out', 'result', ...sizes)
+  const command = start(folder, 'mapreduce', 'words.mjs', 'input', '--tasks', '0', '--output', 'result', ...sizes)
   expect(await command.ended, command.output).toBe(0)
   const text = readFileSync(join(folder, 'result', 'part-00001'), 'utf8')
   expect(text).toBe(`${countPlainly(Object.values(FILES)).join('\n')}\n`)

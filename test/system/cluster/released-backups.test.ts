@@ -36,7 +36,7 @@ describe.each(RELEASES.slice(1))('release %s', (release) => {
     const node = await start({ nodes: 1, dataDir: () => dataDir, flags: ['--history-age', '8760h'] })
     const { now, history } = await savedContent(release, content)
     const read = async (path) => JSON.parse((await node.http('GET', path)).text, withoutTimes)
-    expect(await read(`/v1/kv?revision=${now.revision}`)).toMatchObject({ entries: now.entries })
+    expect(await read('/v1/kv')).toMatchObject({ entries: now.entries })
     if (history !== undefined) expect((await read('/v1/history?key=noted')).changes).toEqual(history[1])
   })
 
