@@ -14,14 +14,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        parts: [quick unit, core clusters, weekly, mutations soak, full, storage, simulation models, etcd platforms applications]
+        parts: [quick unit, core clusters, weekly, mutations soak, full, storage, simulation models, etcd applications]
     runs-on: ubuntu-latest
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: '24'
+          node-version: '26'
           cache: npm
       - uses: mamba-org/setup-micromamba@v3
       - name: Let strace attach to running nodes

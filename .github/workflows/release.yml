@@ -36,7 +36,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: '24'
+          node-version: '26'
           package-manager-cache: false
       - run: npm ci
       - name: Name this repository in the packages, as provenance requires
@@ -63,7 +63,7 @@ jobs:
     steps:
       - uses: actions/setup-node@v7
         with:
-          node-version: '24'
+          node-version: '26'
           package-manager-cache: false
       - uses: actions/download-artifact@v8
         with:

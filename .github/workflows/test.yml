@@ -11,17 +11,13 @@ permissions:
 
 jobs:
   quick:
-    strategy:
-      fail-fast: false
-      matrix:
-        node: ['20.19', '22.12', '24', '26']
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: ${{ matrix.node }}
+          node-version: '26'
           cache: npm
       - run: npm ci
       - run: npm test
@@ -37,7 +33,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: '24'
+          node-version: '26'
           cache: npm
       - run: npm ci
       - run: npm run pack:all
@@ -55,7 +51,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: '24'
+          node-version: '26'
           cache: npm
       - uses: mamba-org/setup-micromamba@v3
       - name: Let strace attach to running nodes
@@ -69,7 +65,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: '24'
+          node-version: '26'
           cache: npm
       - run: npm ci
       - run: scripts/try-compose.sh

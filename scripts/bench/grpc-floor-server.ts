@@ -31,7 +31,7 @@ function ignore(): void {}
 
 const server = createServer()
 server.on('session', (session) => session.on('error', ignore).setLocalWindowSize(4 * 1_048_576))
-server.on('stream', (stream, headers) => {
+server.on('stream', (stream: ServerHttp2Stream, headers) => {
   const response = headers[':path'] === '/etcdserverpb.KV/Range' ? RANGE : PUT
   stream.on('error', ignore)
   stream.on('wantTrailers', sendStatus)

@@ -1,7 +1,6 @@
 # Sourced by .ci/run: selects the parts to run, installs the programs that tests need, and records the result and time
 # of each group. The caller sets `parts` to the names of its parts.
 
-image_node=24
 programs=${XDG_CACHE_HOME:-$HOME/.cache}/quorate-test-programs
 wanted=${*:-$parts}
 
@@ -19,7 +18,6 @@ export QUORATE_CI=$work
 touch "$work/results"
 
 is_wanted() { [[ " $wanted " == *" $1 "* ]]; }
-node_major() { node --print 'process.versions.node.split(".")[0]'; }
 
 # group NAME COMMAND...: records the command's exit code and times. A failure does not stop the later groups.
 group() {
@@ -37,14 +35,3 @@ finish_background() {
 # If a program cannot be installed, only the tests that need it fail.
 scripts/ci/install-programs.sh "$programs" $wanted || echo "Not all programs could be installed." >&2
 PATH=$PATH:$programs/bin
-
-installed_node=$(node_major)
-installed_path=$PATH
-if [[ $installed_node != "$image_node" ]]; then
-  npm install --prefix "$programs/node-$image_node" --loglevel=error "node@$image_node"
-  PATH=$programs/node-$image_node/node_modules/node/bin:$PATH
-  if [[ $(node_major) != "$image_node" ]]; then
-    echo "npm did not install the executable of Node.js $image_node. Allow the install script of the package node." >&2
-    exit 1
-  fi
-fi

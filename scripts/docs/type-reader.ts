@@ -1,11 +1,11 @@
 // Reads declarations and their doc comments into plain data. TypeDoc does not support TypeScript 7, so this file asks
-// the compiler itself. It is the only user of the compiler's unstable API, whose version package.json pins.
+// the compiler itself. It is the only user of the compiler's API.
 //
 // The tag `@opaque` marks a type that its comment describes completely, so that its members are not listed.
 // `@internal` omits one member or overload.
 import { relative, resolve, sep } from 'node:path'
-import * as ast from 'typescript/unstable/ast'
-import * as ts from 'typescript/unstable/sync'
+import * as ast from 'typescript/ast'
+import * as ts from 'typescript/sync'
 
 /** Source text, and the project's types that it mentions, by the name that it uses for them. */
 export interface TypeText {
@@ -43,10 +43,10 @@ export interface ApiDeclaration {
 
 type Callable = ast.MethodDeclaration | ast.FunctionDeclaration | ast.ConstructorDeclaration
 
-const TYPE_FORMAT =
-  ts.NodeBuilderFlags.NoTruncation |
-  ts.NodeBuilderFlags.UseSingleQuotesForStringLiteralType |
-  ts.NodeBuilderFlags.UseAliasDefinedOutsideCurrentScope
+const TYPE_FORMAT: ts.TypeFormatFlags =
+  ts.TypeFormatFlags.NoTruncation |
+  ts.TypeFormatFlags.UseSingleQuotesForStringLiteralType |
+  ts.TypeFormatFlags.UseAliasDefinedOutsideCurrentScope
 const SIGNATURE_WIDTH_MAX = 100
 
 const pathOf = (node: ast.Node): string => relative('.', node.getSourceFile().fileName).replaceAll(sep, '/')
@@ -87,7 +87,7 @@ function signatureOf(name: string, { typeParameters, parameters, type }: Callabl
 
 export class TypeReader {
   readonly #api = new ts.API({ cwd: resolve('.') })
-  readonly #project = this.#api.updateSnapshot({ openProjects: [resolve('tsconfig.build.json')] }).getProjects()[0]!
+  readonly #project = this.#api.createSnapshot({ openProjects: [resolve('tsconfig.build.json')] }).getProjects()[0]!
   readonly #checker = this.#project.checker
 
   close(): void {
@@ -121,7 +121,7 @@ export class TypeReader {
     const base = { symbol, name, path: pathOf(node), comment: commentOf(node), variants: [], members: [] }
     if (ast.isFunctionDeclaration(node)) return { ...base, comment: '', variants: this.#signatures(name, nodes) }
     if (ast.isVariableDeclaration(node))
-      return { ...base, members: this.#members(this.#checker.getTypeOfSymbol(symbol)!) }
+      return { ...base, members: this.#members(this.#checker.getTypeOfSymbol(symbol)) }
     const constructors =
       isValue && ast.isClassDeclaration(node) ? node.members.filter(ast.isConstructorDeclaration) : []
     const variants = this.#signatures(`new ${name}`, constructors)
@@ -137,7 +137,7 @@ export class TypeReader {
   #definition(node: ast.TypeAliasDeclaration, type: ts.Type): string {
     const text = node.getText().replace(/^export /, '')
     if (!text.includes('typeof')) return text
-    const spelled = this.#checker.typeToString(type, undefined, TYPE_FORMAT | ts.NodeBuilderFlags.InTypeAlias)
+    const spelled = this.#checker.typeToString(type, undefined, TYPE_FORMAT | ts.TypeFormatFlags.InTypeAlias)
     const wrapped = spelled.length > SIGNATURE_WIDTH_MAX ? ` | ${spelled}`.replaceAll(' | ', '\n  | ') : ` ${spelled}`
     return `type ${node.name.text} =${wrapped}`
   }
@@ -173,7 +173,7 @@ export class TypeReader {
   #propertyType(symbol: ts.Symbol, node: ast.PropertyDeclaration): string {
     const annotation = node.type?.getText()
     if (annotation !== undefined && !/typeof|\n/.test(annotation)) return annotation
-    return this.#typeText(this.#checker.getTypeOfSymbol(symbol)!)
+    return this.#typeText(this.#checker.getTypeOfSymbol(symbol))
   }
 
   /** Spells out the unnamed objects of src/api/json, which the compiler prints with the helper types of shape.ts. */

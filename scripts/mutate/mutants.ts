@@ -35,7 +35,13 @@ const shouldIgnore = (path: object) => (isMessage((path as { node: SyntaxNode })
 
 function instrument(name: string, content: string, mutate: true | Mutant['location'][]): Promise<InstrumentResult> {
   const silent = new Proxy({}, { get: () => () => false }) as ConstructorParameters<typeof Instrumenter>[0]
-  const options = { plugins: null, excludedMutations: [], ignorers: [{ shouldIgnore }], noHeader: true }
+  const options = {
+    plugins: null,
+    excludedMutations: [],
+    ignorers: [{ shouldIgnore }],
+    noHeader: true,
+    legacyDecorators: false,
+  }
   return new Instrumenter(silent).instrument([{ name, content, mutate }], options)
 }
 
@@ -83,8 +89,11 @@ export async function withSwitches(file: string, text: string, mutants: readonly
   )
   const switched = result.files[0]!.content.replaceAll(/stryCov_9fa48\([^)]*\)/g, 'void 0').replaceAll(
     /stryMutAct_9fa48\("(\d+)"\)/g,
-    (_, index: string) => {
-      const id = idOf(version, result.mutants[Number(index)]!)
+    (_, number: string) => {
+      const id = idOf(
+        version,
+        result.mutants.find((generated) => generated.id === number)!,
+      )
       return mutants.some((mutant) => mutant.id === id) ? `globalThis.isMutantActive?.("${id}")` : 'false'
     },
   )

@@ -3,8 +3,8 @@
 import fs from 'node:fs'
 import { resolve } from 'node:path'
 import process from 'node:process'
-import { startTests } from '@vitest/runner'
-import { TestRunner, vi, type RunnerTask } from 'vitest'
+import { TestRunner, vi, type RunnerTask, type RunnerTestFile } from 'vitest'
+import { startTests } from 'vitest/internal/browser'
 
 export interface RunRequest {
   readonly path: string
@@ -120,15 +120,16 @@ export default class SwitchingRunner extends TestRunner {
     return super.onBeforeRunTask(test)
   }
 
-  override onBeforeTryTask(test: RunnerTask): void {
-    super.onBeforeTryTask(test)
+  override onBeforeTryTask(...[test, options]: Parameters<TestRunner['onBeforeTryTask']>): void {
+    super.onBeforeTryTask(test, options)
     if (run.startTimes.size === 0) run.reached = new Set()
     run.startTimes.set(test, now())
     log({ kind: 'started', id: test.id, name: test.name })
   }
 
   /** Unlike `onAfterRunTask`, this is also called for a test that skips itself. */
-  onAfterRetryTask(test: RunnerTask): void {
+  override async onAfterRetryTask(...[test, options]: Parameters<TestRunner['onAfterRetryTask']>): Promise<void> {
+    await super.onAfterRetryTask(test, options)
     const { id, name, result } = test
     const [ms, hasFailed] = [Math.round(now() - run.startTimes.get(test)!), result?.state === 'fail']
     log({ kind: 'ended', test: { id, name, ms, hasFailed, reached: [...run.reached] } })
@@ -139,8 +140,8 @@ export default class SwitchingRunner extends TestRunner {
 
   /** The first call never returns. The executor kills the process. */
   // oxlint-disable-next-line typescript/no-misused-promises -- vitest awaits this hook.
-  override async onAfterRunFiles(files: RunnerTask[] = []): Promise<void> {
-    super.onAfterRunFiles()
+  override async onAfterRunFiles(files: RunnerTestFile[]): Promise<void> {
+    super.onAfterRunFiles(files)
     vi.useRealTimers().restoreAllMocks().resetConfig()
     // A rejection is reported as unhandled only in a later turn of the event loop.
     await new Promise((done) => setTimeout(done))

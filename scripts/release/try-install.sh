@@ -6,11 +6,11 @@
 # Needs the npm registry and the ports 17700 to 17721.
 #
 #   scripts/release/try-install.sh               the oldest supported versions, 24 and 26
-#   scripts/release/try-install.sh 20.19.0 24    only these versions
+#   scripts/release/try-install.sh 26.0.0        only these versions
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 root=$PWD
-(($#)) || set -- 20.19.0 22.12.0 24 26
+(($#)) || set -- 26.0.0 26
 
 work=$(mktemp -d)
 cluster=
@@ -68,7 +68,7 @@ echo "a git URL on Node.js $(node --version): passed"
 
 for version in 5.4 latest; do
   project "typescript-$version"
-  npm_install "$archive" "typescript@$version" @types/node@20
+  npm_install "$archive" "typescript@$version" @types/node@26
   sed -n '/^```ts$/,/^```$/p' "$root/docs/guides/client.md" | sed '/^```/d' >client.ts
   echo "import { startNode } from 'quorate'; export const start: typeof startNode = startNode" >node.ts
   quiet node_modules/.bin/tsc --noEmit --strict --skipLibCheck false --target es2022 --module nodenext client.ts node.ts

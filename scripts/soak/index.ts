@@ -48,10 +48,6 @@ const minutes = Number(options.minutes ?? 120)
 if (!(minutes >= 1 && minutes < Infinity)) reject(`--minutes must be a number of at least 1, not "${options.minutes}".`)
 if (options.fast === true && options.minutes !== undefined) reject('--fast has a fixed length; omit --minutes.')
 if (process.platform !== 'linux') reject('The soak needs Linux, because it reads /proc.')
-if (parseInt(process.versions.node) < 24)
-  console.error(
-    'warning: the image uses Node.js 24, where a leak can be eight times as large. Try: npx -p node@24 npm run soak',
-  )
 const pace = options.fast === true ? FAST_PACE : realPace(minutes)
 const product = baselineIn(options.checkout)
 if ('absent' in product) reject(product.absent)

@@ -1,13 +1,7 @@
-// Parses URLs. `URL.canParse` is not usable: once it is optimized, Node.js 20 rejects host names with letters like ö.
+// Parses URLs.
 
 /** Returns undefined if the text is not a URL. */
-export function parseUrl(text: string, base?: string): URL | undefined {
-  try {
-    return new URL(text, base)
-  } catch {
-    return undefined
-  }
-}
+export const parseUrl = (text: string, base?: string): URL | undefined => URL.parse(text, base) ?? undefined
 
 export const isBucket = (place: string): boolean => place.startsWith('s3://')
 

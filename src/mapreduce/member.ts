@@ -1,7 +1,6 @@
 // Joins a process to a pool: it mirrors the pool's state, runs tasks, and campaigns to be master.
 import { hostname } from 'node:os'
 import { ClientError } from '../client/index.ts'
-import { deferred } from '../lib/deferred.ts'
 import { ChangeNotifier } from './notifier.ts'
 import { LocalOutputs, prepareLocalDirectory } from './local-outputs.ts'
 import { campaign } from './master.ts'
@@ -49,11 +48,11 @@ export async function joinPool(
   signal: AbortSignal,
 ): Promise<PoolMember> {
   // A member that cannot follow the pool must fail, unless the mirror recovers without help.
-  const broken = deferred<never>()
+  const broken = Promise.withResolvers<never>()
   broken.promise.catch(() => {})
   const onProblem = ({ cause }: Error): void => {
     const recovers = cause instanceof ClientError && (mayRecover(cause) || RECOVERED.has(cause.code))
-    if (!recovers) broken.reject(cause as Error)
+    if (!recovers) broken.reject(cause)
   }
   const mirror = pool.client.mirror(namesOf(pool).prefix, { onProblem })
   const state = new PoolState(pool)

@@ -1,10 +1,7 @@
 // Inspects and reopens the file descriptors of this process.
 import { constants, fstatSync, openSync, readSync, statSync, type BigIntStats } from 'node:fs'
 
-/**
- * Use it for every descriptor that may be a pipe or a socket. Without `bigint`, Node.js 20 and 22.12 leave the result
- * in a buffer that the module loader also reads, and the next import then fails to follow symbolic links.
- */
+/** Device and inode numbers are compared, so they must be exact. */
 export const statDescriptor = (fd: number): BigIntStats => fstatSync(fd, { bigint: true })
 
 /** Also true for a standard stream that was closed at startup, because Node.js reopens it as /dev/null. */

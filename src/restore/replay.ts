@@ -1,6 +1,5 @@
 // Applies log entries to an offline state, exactly as a node would.
 import type { StoreCatalog } from '../api/stores.ts'
-import { type Deferred, deferred } from '../lib/deferred.ts'
 import { asError } from '../lib/errors.ts'
 import type { AuthState } from '../kv/types.ts'
 import { Applier, type AppliedEntry } from '../node/driver/applier.ts'
@@ -10,7 +9,7 @@ import type { LogEntry, LogIndex } from '../raft/index.ts'
 export class Replay {
   readonly #store: StateStore
   readonly #applier: Applier
-  #waiting: { readonly index: LogIndex; readonly reached: Deferred<void> } | undefined
+  #waiting: { readonly index: LogIndex; readonly reached: PromiseWithResolvers<void> } | undefined
   #failure: Error | undefined
   #last: AppliedEntry | undefined
 
@@ -45,7 +44,7 @@ export class Replay {
     const last = entries.at(-1)
     if (last === undefined) return
     if (this.#failure !== undefined) throw this.#failure
-    const reached = deferred<void>()
+    const reached = Promise.withResolvers<void>()
     this.#waiting = { index: last.index, reached }
     this.#applier.enqueue(entries)
     await reached.promise

@@ -50,7 +50,7 @@ export async function manifestsWithoutCurrent(state: string): Promise<string[]> 
 
 async function runChild(states: string, { scope, onProgress }: CopyOptions): Promise<VerifyOutcome> {
   const child = forkChild(packageFile(PROGRAM), [states, scope], {
-    // On Node.js 24, the young generation would otherwise take over 100 MiB.
+    // The young generation would otherwise take over 100 MiB.
     execArgv: ['--max-semi-space-size=16'],
     serialization: 'advanced',
     pipesStderr: true,

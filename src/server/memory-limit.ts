@@ -33,11 +33,11 @@ export class SharedLimit {
 }
 
 /**
- * The connection limit of a node with a certificate. A TLS connection takes about 35 KiB with Node.js 20, and 56 KiB
- * with Node.js 24, so these nearly fill 512 MiB. Each of the `plain` connections counts as half of one.
+ * The connection limit of a node with a certificate. A TLS connection takes about 56 KiB, so these nearly fill 512 MiB.
+ * Each of the `plain` connections counts as half of one.
  */
-export const tlsConnectionsMax = (limitBytes: number, plain: number, nodeVersion = process.versions.node): number =>
-  (nodeVersion.startsWith('20.') ? 11_000 : 7_500) * Math.max(1, limitBytes / (512 * 1_048_576)) + plain / 2
+export const tlsConnectionsMax = (limitBytes: number, plain: number): number =>
+  7_500 * Math.max(1, limitBytes / (512 * 1_048_576)) + plain / 2
 
 /** What a node gets from the owner of its process. Only the executable measures the process or frees its memory. */
 export interface ProcessMemory {

@@ -1,5 +1,4 @@
 // Request and response over a message channel, for a child process and for a worker thread.
-import { deferred, type Deferred } from '../lib/deferred.ts'
 
 export interface CallRequest<R> {
   readonly number: number
@@ -13,7 +12,7 @@ export type CallResponse = { readonly number: number } & (
 
 export class PendingCalls<R> {
   readonly #send: (message: CallRequest<R>) => void
-  readonly #pending = new Map<number, Deferred<unknown>>()
+  readonly #pending = new Map<number, PromiseWithResolvers<unknown>>()
   #count = 0
   #closedBy: Error | undefined
 
@@ -23,7 +22,7 @@ export class PendingCalls<R> {
 
   async call(request: R): Promise<unknown> {
     if (this.#closedBy !== undefined) throw this.#closedBy
-    const [number, response] = [++this.#count, deferred<unknown>()]
+    const [number, response] = [++this.#count, Promise.withResolvers<unknown>()]
     this.#send({ number, request })
     this.#pending.set(number, response)
     return response.promise

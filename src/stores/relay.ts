@@ -55,7 +55,7 @@ export class Relay {
     const worker = new Worker(pathToFileURL(packageFile(PROGRAM)), { execArgv: [], workerData })
     const calls = new PendingCalls<RelayRequest>((message) => worker.postMessage(message, []))
     worker.on('message', (response: CallResponse) => calls.onResponse(response))
-    worker.once('error', (error) => {
+    worker.once('error', (error: Error) => {
       this.#logger.error({ err: error }, 'the relay failed: restarting it')
       calls.close(error)
       // Each store sets its route again at its next step.

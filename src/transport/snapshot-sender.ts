@@ -1,7 +1,6 @@
 // Sends a snapshot to a peer on a dedicated connection, as fast as the peer consumes it.
 import { messageOf } from '../lib/errors.ts'
 import { AssertionError } from '../lib/assert.ts'
-import { deferred, type Deferred } from '../lib/deferred.ts'
 import type { MemberInfo, StateSnapshot } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
 import type { PeerConnection, FrameHandler } from './connection.ts'
@@ -21,7 +20,7 @@ export class SnapshotSender {
   readonly #environment: TransportEnvironment
   readonly #member: MemberInfo
   /** The result of the current transfer: the peer's response, or the failure that ended the transfer. */
-  #outcome: Deferred<void> | undefined
+  #outcome: PromiseWithResolvers<void> | undefined
   #attempt: DialAttempt | undefined
 
   constructor(environment: TransportEnvironment, member: MemberInfo) {
@@ -34,7 +33,7 @@ export class SnapshotSender {
     const { counters } = this.#environment
     if (this.#outcome !== undefined)
       throw new Error(`a snapshot transfer to ${this.#member.name} is already in progress`)
-    const outcome = deferred<void>()
+    const outcome = Promise.withResolvers<void>()
     this.#outcome = outcome
     // Avoids an unhandled rejection if the promise is rejected before it is awaited.
     outcome.promise.catch(() => {})
@@ -57,8 +56,8 @@ export class SnapshotSender {
     this.#attempt?.close(reason)
   }
 
-  async #connect(outcome: Deferred<void>): Promise<PeerConnection> {
-    const up = deferred<PeerConnection>()
+  async #connect(outcome: PromiseWithResolvers<void>): Promise<PeerConnection> {
+    const up = Promise.withResolvers<PeerConnection>()
     const name = this.#member.name
     this.#attempt = dial(this.#environment, this.#member, 'snapshot', {
       onAccepted: ({ connection }) => {
@@ -74,7 +73,7 @@ export class SnapshotSender {
     return up.promise
   }
 
-  #handler(outcome: Deferred<void>): FrameHandler {
+  #handler(outcome: PromiseWithResolvers<void>): FrameHandler {
     const name = this.#member.name
     const received = (frame: Frame): void => {
       if (frame.type !== FRAME.snapshotDone) rejectFrame(frame, 'snapshot')
@@ -93,7 +92,7 @@ export class SnapshotSender {
     connection: PeerConnection,
     term: Term,
     snapshot: StateSnapshot,
-    outcome: Deferred<void>,
+    outcome: PromiseWithResolvers<void>,
   ): Promise<void> {
     let isSettled = false
     const settled = outcome.promise.then(
@@ -133,7 +132,7 @@ export class SnapshotSender {
   async #abort(connection: PeerConnection, reason: string, settled: Promise<unknown>): Promise<void> {
     connection.send(encodeSnapshotAbort(reason))
     const { limits, clock } = this.#environment
-    const late = deferred<void>()
+    const late = Promise.withResolvers<void>()
     const timer = clock.after(limits.lastFrameMsMax, () => late.resolve())
     await Promise.race([settled, late.promise])
     timer.cancel()

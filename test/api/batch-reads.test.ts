@@ -73,15 +73,15 @@ describe('reads in a batch', () => {
     expect(decodeBatchResponse(encodeBatchResponse(MORE))).toEqual(MORE)
   })
 
-  test('re-encode to the same bytes whenever they decode', () => {
+  test('re-encode to the same bytes whenever they decode', async () => {
     const requests = fc.property(mutated(encodeBatchRequest(READS)), (bytes) =>
       expectCanonical(bytes, decodeBatchRequest, encodeBatchRequest),
     )
     const responses = fc.property(mutated(encodeBatchResponse(MORE)), (bytes) =>
       expectCanonical(bytes, decodeBatchResponse, encodeBatchResponse),
     )
-    fc.assert(requests, { numRuns: 2_000 })
-    fc.assert(responses, { numRuns: 2_000 })
+    await fc.assert(requests, { numRuns: 2_000 })
+    await fc.assert(responses, { numRuns: 2_000 })
   })
 
   test.each([

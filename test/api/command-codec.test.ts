@@ -66,8 +66,8 @@ describe('an entry', () => {
     expect(decodeEntry(bytes)).toEqual(example)
   })
 
-  test('round-trips', () => {
-    fc.assert(
+  test('round-trips', async () => {
+    await fc.assert(
       fc.property(batch, (batch) => {
         expect(decodeEntry(encodeBatch(batch))).toEqual(batch)
       }),
@@ -80,8 +80,8 @@ describe('an entry', () => {
     expect(decodeEntry(bytes)).toEqual({ clusterTimeMs: 5, groups: [] })
   })
 
-  test('exposes its cluster time without decoding the commands, unless its format is unknown', () => {
-    fc.assert(
+  test('exposes its cluster time without decoding the commands, unless its format is unknown', async () => {
+    await fc.assert(
       fc.property(batch, (batch) => {
         expect(timesOf(encodeBatch(batch))?.clusterTimeMs).toBe(batch.clusterTimeMs)
       }),
@@ -107,9 +107,9 @@ describe('an entry', () => {
     }
   })
 
-  test('with random mutations is rejected or is another canonical entry', () => {
+  test('with random mutations is rejected or is another canonical entry', async () => {
     const edit = fc.record({ at: fc.nat(), remove: fc.nat(3), insert: fc.uint8Array({ maxLength: 3 }) })
-    fc.assert(
+    await fc.assert(
       fc.property(batch, fc.array(edit, { maxLength: 3 }), (batch, edits) => {
         let bytes = encodeBatch(batch)
         for (const { at, remove, insert } of edits) {
@@ -122,9 +122,9 @@ describe('an entry', () => {
     )
   })
 
-  test('of random bytes is rejected or is canonical', () => {
+  test('of random bytes is rejected or is canonical', async () => {
     const bytes = fc.uint8Array({ maxLength: 60 }).map((tail) => Buffer.concat([Buffer.of(1), tail]))
-    fc.assert(fc.property(bytes, expectCanonicalOrRefused), { numRuns: 1000 })
+    await fc.assert(fc.property(bytes, expectCanonicalOrRefused), { numRuns: 1000 })
   })
 
   test.each([
@@ -171,8 +171,10 @@ describe('an entry', () => {
 })
 
 describe('commands', () => {
-  test('have exactly their predicted length', () => {
-    fc.assert(fc.property(command, (command) => encodeCommands([command]).length === encodedCommandLength(command)))
+  test('have exactly their predicted length', async () => {
+    await fc.assert(
+      fc.property(command, (command) => encodeCommands([command]).length === encodedCommandLength(command)),
+    )
   })
 
   test('have their predicted length at varint boundaries', () => {

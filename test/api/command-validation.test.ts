@@ -56,8 +56,8 @@ const lock: Command = {
 const session = { kind: 'session', session: '00000000000000a1' } as const
 
 describe('a client command', () => {
-  test('of any kind is accepted and round-trips', () => {
-    fc.assert(
+  test('of any kind is accepted and round-trips', async () => {
+    await fc.assert(
       fc.property(fc.array(singleCommand, { minLength: 1, maxLength: 5 }), (commands) => {
         expect(decodeClientCommands(encodeCommands(commands))).toEqual(commands)
       }),

@@ -64,7 +64,7 @@ describe('a result', () => {
     expect(decodeResult(encodeResult(result))).toEqual(result)
   })
 
-  test('re-encodes to the same bytes whenever it decodes', () => {
+  test('re-encodes to the same bytes whenever it decodes', async () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 20 }),
       fc.tuple(fc.constantFrom(...RESULTS), fc.nat({ max: 200 }), fc.nat({ max: 255 })).map(([result, at, byte]) => {
@@ -73,7 +73,7 @@ describe('a result', () => {
         return bytes
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (bytes) => {
         let result: CommandResult
         try {

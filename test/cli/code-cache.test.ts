@@ -1,7 +1,6 @@
 // The code cache, in a copy of the executable whose program is a stub, and with the real program.
 import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
-import { Module } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
@@ -9,8 +8,6 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 const ROOT = join(import.meta.dirname, '../..')
 let directory
 const at = (...path) => join(directory, ...path)
-/** Node.js 20 has no cache, and must run every case without one. */
-const HAS_CACHE = 'enableCompileCache' in Module
 const filesIn = (path) =>
   (fs.existsSync(at(path)) ? fs.readdirSync(at(path), { recursive: true }) : [])
     .map((name) => fs.statSync(at(path, name)))
@@ -34,7 +31,7 @@ test('the CLI and its dependencies are cached by the first run, and V8 accepts t
   fs.symlinkSync(join(ROOT, 'node_modules'), at('node_modules'))
   const output = run(['completion', 'bash'])
   const files = filesIn('code-cache')
-  expect(files.length > 1).toBe(HAS_CACHE)
+  expect(files.length).toBeGreaterThan(1)
   expect(run(['completion', 'bash'])).toBe(output)
   expect(filesIn('code-cache')).toEqual(files)
 })
@@ -48,7 +45,7 @@ test('a changed source of the same length is compiled again', () => {
 test("the user's cache directory is used if the installation is not writable, and neither is required", () => {
   fs.writeFileSync(at('code-cache'), 'not a directory')
   expect(run()).toBe('old')
-  expect(filesIn('.cache/quorate')).toHaveLength(HAS_CACHE ? 1 : 0)
+  expect(filesIn('.cache/quorate')).toHaveLength(1)
   expect(run(['get'], { HOME: at('code-cache') })).toBe('old')
 })
 

@@ -5,14 +5,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import pino from 'pino'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
 import { run } from './data-harness.ts'
 import { callsWith } from './exit-code-cases.ts'
-
-// This module starts itself as a worker thread, where Node.js 20 cannot load TypeScript.
-vi.mock('../../src/mapreduce/task-thread.ts', () => vi.importActual('../../dist/mapreduce/task-thread.js'))
 
 const [home, directory] = [process.cwd(), mkdtempSync(join(tmpdir(), 'quorate-mistakes-'))]
 const NODE = {
@@ -232,7 +229,7 @@ describe('backup', () => {
     // An earlier release has taken this URL for a directory.
     mkdirSync('nfs://backups', { recursive: true })
     const other = await start({ 'data-dir': 'other', 'backup-to': 'nfs://backups', 'found-empty': 'yes' })
-    // Node.js 20 cannot load the source of the backup's subprocess in this directory, so the final backup may fail.
+    // The first base backup may not be complete.
     onTestFinished(() => other.close().catch((error) => expect(error.name).toBe('ArchiveError')))
     const { stdout } = await quorate(`doctor --endpoints 127.0.0.1:${other.httpAddress.port}`)
     expect(stdout).toContain('note: --backup-to has an unsupported URL scheme on n1')

@@ -6,7 +6,6 @@ import pino from 'pino'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { Client } from '../../src/client/client.ts'
 import { ClientError } from '../../src/client/index.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
 import { StateDb } from '../../src/storage/state-db/state-db.ts'
@@ -37,7 +36,7 @@ async function quorate(...args) {
 const json = async (...args) => JSON.parse((await quorate(...args, '--json')).stdout)
 
 test('purge shows that it is working while a member rewrites its files', async () => {
-  const shown = deferred()
+  const shown = Promise.withResolvers()
   const rewrite = vi.spyOn(StateDb.prototype, 'rewrite').mockImplementation(async function (...args) {
     await shown.promise
     rewrite.mockRestore()

@@ -9,7 +9,6 @@ import {
   type StoppableNode,
 } from '../../src/cli/serve/serve-lifecycle.ts'
 import { SAME_SIGNAL_MS } from '../../src/cli/shared/signals.ts'
-import { deferred, type Deferred } from '../../src/lib/deferred.ts'
 import { createLogger } from '../../src/server/observability/logger.ts'
 import { waitFor } from '../support/wait-for.ts'
 
@@ -34,9 +33,9 @@ class FakeProcess extends EventEmitter {
 interface Scene {
   readonly host: FakeProcess
   readonly lines: { level: string; msg: string; err?: { message: string } }[]
-  readonly started: Deferred<StoppableNode>
-  readonly failed: Deferred<Error>
-  readonly closed: Deferred<void>
+  readonly started: PromiseWithResolvers<StoppableNode>
+  readonly failed: PromiseWithResolvers<Error>
+  readonly closed: PromiseWithResolvers<void>
   readonly calls: string[]
   isFlushed: boolean
   readonly begin: () => Promise<void>
@@ -47,9 +46,9 @@ function scene(channel: 'none' | 'open' | 'closed' = 'none', settings: object = 
   const destination = { write: (line: string) => lines.push(JSON.parse(line) as Scene['lines'][number]) }
   const nodeLog = createLogger({ level: 'info', pretty: false, node: 'n1', destination })
   const host = new FakeProcess(channel)
-  const started = deferred<StoppableNode>()
-  const failed = deferred<Error>()
-  const closed = deferred<void>()
+  const started = Promise.withResolvers<StoppableNode>()
+  const failed = Promise.withResolvers<Error>()
+  const closed = Promise.withResolvers<void>()
   const calls: string[] = []
   const config = {
     name: 'n1',

@@ -41,10 +41,10 @@ afterEach(() => void vi.restoreAllMocks())
 const moved = (...stores: StoreStatus[]) => planBalance({ machines: machines(2), stores }).map((one) => one.store)
 
 describe('planBalance', () => {
-  test('evens out any placement with valid moves, and then has nothing to do', () => {
+  test('evens out any placement with valid moves, and then has nothing to do', async () => {
     const names = machines(7).map(({ name }) => name)
     const placements = fc.array(fc.shuffledSubarray(names, { minLength: 3, maxLength: 3 }), { maxLength: 12 })
-    fc.assert(
+    await fc.assert(
       fc.property(placements, (before) => {
         const after = before.map((placement) => [...placement])
         const listOf = () => ({ machines: machines(7), stores: after.map((on, at) => store(`s${at}`, on)) })
@@ -60,12 +60,12 @@ describe('planBalance', () => {
     )
   })
 
-  test('never makes a safe store unsafe, whatever the zones', () => {
+  test('never makes a safe store unsafe, whatever the zones', async () => {
     const names = machines(7).map(({ name }) => name)
     const placement = fc
       .constantFrom(1, 3, 5)
       .chain((size) => fc.shuffledSubarray(names, { minLength: size, maxLength: size }))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.stringMatching(/^[abcd?]{7}$/), fc.array(placement, { maxLength: 8 }), (zones, placements) => {
         const all = inZones(zones, { available: true })
         const isSafe = (on) => zoneRisk(withZones(on, all)).isSafe

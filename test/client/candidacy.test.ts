@@ -1,6 +1,5 @@
 // When the function of a leader is called, and when its candidacy hands over to the next one.
 import { beforeEach, describe, expect, it } from 'vitest'
-import { deferred } from '../../src/lib/deferred.ts'
 import { testCluster } from '../../src/testing/index.ts'
 
 let cluster
@@ -15,7 +14,7 @@ beforeEach(async () => {
 async function lead(options = {}, own = client) {
   const [calls, problems] = [[], []]
   const work = (leadership) => {
-    calls.push({ leadership, ...deferred() })
+    calls.push({ leadership, ...Promise.withResolvers() })
     return calls.at(-1).promise
   }
   const onProblem = ({ message }) => problems.push(message)

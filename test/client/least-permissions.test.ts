@@ -135,7 +135,7 @@ it('a transaction with a large result equals one that is not split, even with wr
     op.append('log/2', 'x'),
     op.deleteRange({ prefix: 'log/old/' }),
   ]
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.shuffledSubarray(steps),
     fc.boolean(),
     fc.constantFrom(1, 1, 1, 8),

@@ -1,7 +1,6 @@
 // `withLock` and `runOnce` report a function that may have run without its lock.
 import { once } from 'node:events'
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../src/lib/deferred.ts'
 import { testCluster } from '../../src/testing/index.ts'
 
 let cluster
@@ -28,7 +27,7 @@ async function outage() {
 
 /** Calls `use` under a lock, and lets the function return after `meanwhile`. Resolves with its result or error. */
 async function locked(use, meanwhile) {
-  const [started, finish] = [deferred(), deferred()]
+  const [started, finish] = [Promise.withResolvers(), Promise.withResolvers()]
   const body = async (lock) => (await use(lock), started.resolve(lock), finish.promise)
   const outcome = client.withLock('l', body, { ttlMs: TTL_MS, timeoutMs: 300 }).catch((error) => error)
   await meanwhile(await started.promise)
@@ -82,7 +81,7 @@ describe('withLock', () => {
 })
 
 async function runsOf(job) {
-  const [started, ended] = [deferred(), deferred()]
+  const [started, ended] = [Promise.withResolvers(), Promise.withResolvers()]
   let runs = 0
   const body = async (lock) => ++runs === 1 && (await job(lock, started.resolve), ended.promise)
   const done = client.runOnce('job', 1, body, { ttlMs: TTL_MS, onProblem: () => {} })

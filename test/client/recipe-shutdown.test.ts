@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { KeyvQuorate } from '../../src/client/adapters/keyv.ts'
 import { quorateDriver } from '../../src/client/adapters/unstorage.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { compileRecipe, functionsOf } from '../support/docs/recipes.ts'
 
@@ -80,7 +79,7 @@ test('every recipe has a case', () => {
 })
 
 test.each(Object.entries(RECIPES))('%s finishes its work, throws nothing and leaves no lease', async (anchor, open) => {
-  const finished = deferred()
+  const finished = Promise.withResolvers()
   const { call, leaves } = await open(anchor, finished.promise)
   const calls = [client.withLock('delays the shutdown', () => finished.promise)]
   let shutdown: Promise<boolean>

@@ -3,7 +3,6 @@
 import { once } from 'node:events'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Client, ClientError, op } from '../../src/client/index.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { LOCAL, RealCluster } from '../support/real-cluster.ts'
@@ -152,7 +151,7 @@ describe('concurrent calls of one client', () => {
 
   test('wait for a hung job only until it has lost its lock', async () => {
     const { cluster, anna } = await start()
-    const [hanging, run] = [deferred(), vi.fn()]
+    const [hanging, run] = [Promise.withResolvers(), vi.fn()]
     const calls = [() => hanging.promise, run, run].map((body) => anna.runOnce('job', 1, body, { onProblem: nothing }))
     await cluster.advance('1m')
     expect(run).not.toHaveBeenCalled()
@@ -256,7 +255,7 @@ test('an outage that the lock survives does not repeat the job', async () => {
 
 test('others wait while a job hangs, until its machine is lost', async () => {
   const { cluster, anna, ben } = await start()
-  const [hanging, run] = [deferred(), vi.fn()]
+  const [hanging, run] = [Promise.withResolvers(), vi.fn()]
   const first = anna.runOnce('job', 1, () => hanging.promise)
   await cluster.settled()
   const second = ben.runOnce('job', 1, run)

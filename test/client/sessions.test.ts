@@ -4,7 +4,6 @@ import { QuorateError } from '../../src/api/errors.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
 import { ClientSession, SESSION } from '../../src/client/sessions/session.ts'
 import { setIssuer } from '../../src/client/errors/issuer.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster, type RequestOutcome } from './model-cluster.ts'
 import { recordedClient, silence } from './recorded-client.ts'
@@ -239,7 +238,7 @@ describe('without sessions', () => {
 
 test('a session is still opened for the other writes if one of them is aborted', async () => {
   const world = await recordedClient()
-  const opened = deferred()
+  const opened = Promise.withResolvers()
   world.intercept = ({ request, what }) =>
     what === 'session-open'
       ? Promise.race([silence(request), opened.promise]).then(() => world.forward(request))

@@ -3,7 +3,6 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { decodeBatchResponse, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
 import { Cancellation } from '../../src/client/connection/transport.ts'
 import { TransportError } from '../../src/client/index.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { problemResponse } from '../support/fake-transport.ts'
 import { recordedClient, silence, times } from './recorded-client.ts'
 
@@ -121,7 +120,7 @@ test('a release does not wait for the count of a permit', async () => {
 /** Starts five joins, whose request arrives when the returned function is called. */
 async function joinsInTransit(world, signalOf) {
   await world.client.delete('opens the session')
-  const arrival = deferred()
+  const arrival = Promise.withResolvers()
   world.intercept = ({ what, items, request }) =>
     what === 'lock' && items.length > 1
       ? Promise.race([
@@ -201,7 +200,7 @@ test('a grant that fails within its batch is retried, and the others are not', a
 
 test('close does not wait for the function of a lock', async () => {
   const world = await recordedClient()
-  const [started, finished] = [deferred(), deferred()]
+  const [started, finished] = [Promise.withResolvers(), Promise.withResolvers()]
   const running = world.client.withLock('l', () => (started.resolve(), finished.promise))
   await started.promise
   let isClosed = false

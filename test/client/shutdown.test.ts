@@ -1,7 +1,6 @@
 // A graceful shutdown: what it stops, what it waits for, and what it must never release.
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { op } from '../../src/client/index.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { seedsOr } from '../support/seed.ts'
@@ -19,7 +18,7 @@ async function start(options = {}, seed = 1) {
 
 /** Starts a `withLock` function that waits for `resume`, and then calls `rest`. */
 async function paused(client, name, rest = (_lock): unknown => undefined) {
-  const [started, resumed] = [deferred(), deferred()]
+  const [started, resumed] = [Promise.withResolvers(), Promise.withResolvers()]
   const result = client.withLock(name, async (lock) => {
     started.resolve(lock)
     await resumed.promise
@@ -144,7 +143,7 @@ test('other locks, permits and leases are renewed during the wait, and then expi
 describe.for([{}, { graceMs: 1_000 }])('a leader with %j', (options) => {
   test('is signalled, and resigns when its function has returned', async () => {
     const { cluster, client, other } = await start()
-    const [resumed, onProblem] = [deferred(), vi.fn()]
+    const [resumed, onProblem] = [Promise.withResolvers(), vi.fn()]
     const work = (fence) => resumed.promise.then(() => client.put('last', 'x', { fence }))
     const leadership = await leading(client, work, { ...options, onProblem })
     const shutdown = client.shutdown(LONG)
@@ -191,7 +190,7 @@ describe.for([{}, { graceMs: 1_000 }])('a leader with %j', (options) => {
 
   test('resigns if its function fails', async () => {
     const { client, other } = await start()
-    const [failure, onProblem] = [deferred(), vi.fn()]
+    const [failure, onProblem] = [Promise.withResolvers(), vi.fn()]
     await leading(client, () => failure.promise, { ...options, onProblem })
     const shutdown = client.shutdown()
     failure.reject(new Error('failed'))
@@ -248,7 +247,7 @@ test('a function can use the clients of all stores, including one that it opens'
   await Promise.all([cluster.createStore('orders'), cluster.createShards('events', 2)])
   const [shard] = (await client.shards('events')).all
   let orders
-  const opened = deferred()
+  const opened = Promise.withResolvers()
   const job = await paused(shard, 'job', async () => {
     orders = await client.store('orders')
     await opened.promise

@@ -1,7 +1,6 @@
 // A transaction loses no update if its function reads or writes through the client instead of `tx`.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { op, when } from '../../src/client/index.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { testCluster } from '../../src/testing/index.ts'
 
 let cluster
@@ -272,7 +271,11 @@ describe('a write of the client', () => {
   })
 
   it('is unchanged if another task makes it, or the function has returned', async () => {
-    const [hasRead, mayReturn, hasReturned] = [deferred(), deferred(), deferred()]
+    const [hasRead, mayReturn, hasReturned] = [
+      Promise.withResolvers(),
+      Promise.withResolvers(),
+      Promise.withResolvers(),
+    ]
     const overwrite = async () => (await set(1), client.put('n/k', '2'))
     let late
     const transaction = afterRead(() => {

@@ -111,14 +111,14 @@ describe('retention', () => {
     expect(retention.compactTarget()).toBe(5_000)
   })
 
-  test('never compacts too much, and keeps a bounded number of samples', () => {
+  test('never compacts too much, and keeps a bounded number of samples', async () => {
     const step = fc.record({
       times: fc.nat(400),
       everyMs: fc.nat(20),
       valueBytes: fc.nat(2_000),
       isCompacted: fc.boolean(),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const limits = { ageMs: 3_000, revisions: 700, bytes: 300_000 }
         const store = new Store(limits)

@@ -138,8 +138,8 @@ function isIndependent(command: Command): boolean {
 }
 
 describe('a random log', () => {
-  test('gives the same results, changes, state and history as the model, also across restarts', () => {
-    fc.assert(
+  test('gives the same results, changes, state and history as the model, also across restarts', async () => {
+    await fc.assert(
       fc.property(log, fc.boolean(), (log, isRemoving) => {
         const model = new Model()
         const replica = new Replica()
@@ -187,8 +187,8 @@ describe('a random log', () => {
     )
   })
 
-  test('gives the same state on a replica that restarts anywhere and fills its Maps in another order', () => {
-    fc.assert(
+  test('gives the same state on a replica that restarts anywhere and fills its Maps in another order', async () => {
+    await fc.assert(
       fc.property(log, (log) => {
         const plain = new Replica()
         let restored = new Replica()
@@ -212,8 +212,8 @@ describe('a random log', () => {
     )
   })
 
-  test('gives equal replicas however its commands are grouped into entries', () => {
-    fc.assert(
+  test('gives equal replicas however its commands are grouped into entries', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.array(anyCommand, { minLength: 1, maxLength: 6 }), { maxLength: 10 }), (log) => {
         const entries = log.map((commands) => commands.filter(isIndependent)).filter(({ length }) => length > 0)
         const [batched, single, whole] = [new Replica(), new Replica(), new Replica()]

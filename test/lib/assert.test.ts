@@ -1,7 +1,6 @@
 // Assertions and the deferred promise.
 import { describe, expect, test } from 'vitest'
 import { assert, AssertionError, present, unreachable } from '../../src/lib/assert.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 
 describe('an assertion', () => {
   test('throws its message when it fails', () => {
@@ -21,7 +20,7 @@ describe('an assertion', () => {
 
 describe('a deferred promise', () => {
   test('resolves from outside, once', async () => {
-    const answer = deferred<number>()
+    const answer = Promise.withResolvers<number>()
     answer.resolve(1)
     answer.resolve(2)
     answer.reject(new Error('too late'))
@@ -29,7 +28,7 @@ describe('a deferred promise', () => {
   })
 
   test('rejects from outside', async () => {
-    const answer = deferred<void>()
+    const answer = Promise.withResolvers<void>()
     answer.reject(new Error('no'))
     await expect(answer.promise).rejects.toThrow('no')
   })

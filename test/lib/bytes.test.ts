@@ -21,8 +21,8 @@ describe('a key string', () => {
     expect(new Uint8Array(keyToBytes(key))).toEqual(all)
   })
 
-  test('sorts like its bytes', () => {
-    fc.assert(
+  test('sorts like its bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 4 }), fc.uint8Array({ maxLength: 4 }), (a, b) => {
         const [left, right] = [keyFromBytes(a), keyFromBytes(b)]
         expect(left < right ? -1 : Number(left > right)).toBe(Buffer.compare(a, b))
@@ -45,8 +45,8 @@ test('bytes are equal by content and length', () => {
 })
 
 describe('base64url', () => {
-  test('round-trips any bytes', () => {
-    fc.assert(
+  test('round-trips any bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         const text = Buffer.from(bytes).toString('base64url')
         expect(new Uint8Array(fromBase64url(text)!)).toEqual(bytes)
@@ -151,8 +151,8 @@ describe('a writer', () => {
     text: fc.uint8Array({ maxLength: 40 }),
   })
 
-  test('returns what was written, however often it grew', () => {
-    fc.assert(
+  test('returns what was written, however often it grew', async () => {
+    await fc.assert(
       fc.property(fc.array(write, { maxLength: 40 }), (writes) => {
         const writer = new ByteWriter(1)
         for (const { name, value, text } of writes) {

@@ -9,9 +9,9 @@ test('matches the standard check value', () => {
   expect(crc32(Buffer.alloc(0))).toBe(0)
 })
 
-test('matches zlib for any range and any seed', () => {
+test('matches zlib for any range and any seed', async () => {
   const part = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 600 }), fc.nat(600), fc.nat(600), fc.nat(0xffffffff))
-  fc.assert(
+  await fc.assert(
     fc.property(part, ([bytes, a, b, seed]) => {
       const [from, to] = [Math.min(a, b, bytes.length), Math.min(Math.max(a, b), bytes.length)]
       expect(crc32(bytes, seed, from, to)).toBe(zlibCrc32(bytes.subarray(from, to), seed))

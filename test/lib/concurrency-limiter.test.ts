@@ -1,6 +1,5 @@
 // Tests the limiter's limit and order, and that a failed task releases its permit.
 import { expect, it } from 'vitest'
-import { deferred, type Deferred } from '../../src/lib/deferred.ts'
 import { ConcurrencyLimiter } from '../../src/lib/concurrency-limiter.ts'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
@@ -8,11 +7,11 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 it('limits concurrency and starts tasks in call order', async () => {
   const semaphore = new ConcurrencyLimiter(2)
   const begun: number[] = []
-  const ends: Deferred<void>[] = []
+  const ends: PromiseWithResolvers<void>[] = []
   const runs = [0, 1, 2, 3, 4].map((nth) =>
     semaphore.run(async () => {
       begun.push(nth)
-      ends[nth] = deferred<void>()
+      ends[nth] = Promise.withResolvers<void>()
       await ends[nth].promise
       return nth
     }),

@@ -20,8 +20,8 @@ const of = (...parts: (string | number | Uint8Array)[]): string => {
 const share = (key: string, value: string): Hash64 => new Hasher64().latin1(key).bytes(Buffer.from(value)).finish()
 
 describe('sums of hashes', () => {
-  test('are sums modulo 2^64', () => {
-    fc.assert(
+  test('are sums modulo 2^64', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), hash)), (steps) => {
         const sum = new HashSum()
         let expected = ZERO_HASH
@@ -48,8 +48,8 @@ describe('a hash', () => {
     expect(of()).toBe('724c6492052827ef')
   })
 
-  test('of a byte range equals that of the same string', () => {
-    fc.assert(
+  test('of a byte range equals that of the same string', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat({ max: 9 }), fc.nat({ max: 9 }), (bytes, before, after) => {
         const from = Math.min(before, bytes.length)
         const to = Math.max(from, bytes.length - after)

@@ -147,10 +147,10 @@ test('a task that waits for a worker does not prevent a second attempt of the st
   expect(decisions(() => 60_000)).toEqual(['give map-00001 to a'])
 })
 
-test('a job finishes under any schedule if it has more attempts than broken workers', () => {
+test('a job finishes under any schedule if it has more attempts than broken workers', async () => {
   const slots = fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 3 })
-  fc.assert(
-    fc.property(slots, slots, fc.infiniteStream(fc.nat()), (healthy, broken, choices) => {
+  await fc.assert(
+    fc.property(slots, slots, fc.iterator(fc.nat(), { minLength: Infinity }), (healthy, broken, choices) => {
       const choose = (items) => items[choices.next().value % items.length]
       state = new PoolState({ id: 'pool' })
       put(names.job('j'), { ...JOB, maps: 8, reducers: 3, attempts: broken.length + 1 })

@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest'
 import { encodeCommand, encodeEntry } from '../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { ByteWriter, type KeyString } from '../../src/lib/bytes.ts'
-import { type Deferred, deferred } from '../../src/lib/deferred.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import type { KeyPointer, KvMeta, ReadSet } from '../../src/kv/types.ts'
 import { Applier } from '../../src/node/driver/applier.ts'
@@ -14,8 +13,8 @@ import { VirtualClock } from '../support/virtual-clock.ts'
 /** A store without keys. It can delay `prefetch`. */
 class WaitingStore {
   meta: KvMeta = initialMeta()
-  fetching: Deferred<void> | undefined
-  full: Deferred<void> | undefined
+  fetching: PromiseWithResolvers<void> | undefined
+  full: PromiseWithResolvers<void> | undefined
   clock: VirtualClock | undefined
   readonly pointer = (): KeyPointer | undefined => undefined
   readonly release = (): void => {}
@@ -92,7 +91,7 @@ describe('the applier', () => {
 
   it('waits for the records of an entry, and pauses only after that entry', async () => {
     const fixture = new Bench()
-    const fetching = deferred<void>()
+    const fetching = Promise.withResolvers<void>()
     fixture.store.fetching = fetching
     fixture.applier.enqueue(entries(1, 3))
     const paused = fixture.applier.pause()
@@ -105,7 +104,7 @@ describe('the applier', () => {
 
   it('prefetches the keys of queued entries with those of the current one, once each', async () => {
     const fixture = new Bench()
-    const [first, second] = [deferred<void>(), deferred<void>()]
+    const [first, second] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     fixture.store.fetching = first
     fixture.applier.enqueue(entries(1, 3))
     fixture.applier.enqueue(entries(4, 4))
@@ -122,7 +121,7 @@ describe('the applier', () => {
 
   it('waits while the table is full', async () => {
     const fixture = new Bench()
-    const full = deferred<void>()
+    const full = Promise.withResolvers<void>()
     fixture.store.full = full
     fixture.applier.enqueue(entries(1, 1))
     const paused = fixture.applier.pause()
@@ -134,7 +133,7 @@ describe('the applier', () => {
 
   it('rejects a pause when the current entry cannot be applied', async () => {
     const fixture = new Bench()
-    const fetching = deferred<void>()
+    const fetching = Promise.withResolvers<void>()
     fixture.store.fetching = fetching
     fixture.applier.enqueue(entries(1, 3))
     const paused = fixture.applier.pause()
@@ -145,7 +144,7 @@ describe('the applier', () => {
 
   it('resolves a pause when it is stopped, and applies nothing afterwards', async () => {
     const fixture = new Bench()
-    const fetching = deferred<void>()
+    const fetching = Promise.withResolvers<void>()
     fixture.store.fetching = fetching
     fixture.applier.enqueue(entries(1, 3))
     const paused = fixture.applier.pause()
@@ -161,7 +160,7 @@ describe('the applier', () => {
     const look = (): void =>
       fixture.applier.betweenEntries((isWhole) => seen.push([fixture.applier.appliedIndex, isWhole]))
     look()
-    const fetching = deferred<void>()
+    const fetching = Promise.withResolvers<void>()
     fixture.store.fetching = fetching
     fixture.applier.enqueue(entries(1, 1))
     look()
@@ -170,7 +169,7 @@ describe('the applier', () => {
     fetching.resolve()
     await fixture.applier.pause()
     expect(seen.slice(1)).toEqual([[1, true]])
-    fixture.store.fetching = deferred<void>()
+    fixture.store.fetching = Promise.withResolvers<void>()
     fixture.applier.resume(fixture.store as unknown as StateStore)
     fixture.applier.enqueue(entries(2, 2))
     look()
@@ -209,7 +208,7 @@ describe('the applier', () => {
 
   it('drops its queue when the state is replaced', async () => {
     const fixture = new Bench()
-    const fetching = deferred<void>()
+    const fetching = Promise.withResolvers<void>()
     fixture.store.fetching = fetching
     fixture.applier.enqueue(entries(1, 3))
     const paused = fixture.applier.pause()

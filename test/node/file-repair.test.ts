@@ -1,6 +1,5 @@
 // A member whose state works but cannot be copied rewrites it, without any help from the others.
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../src/lib/deferred.ts'
 import { FileRepair } from '../../src/node/integrity/file-repair.ts'
 import { silent as logger } from '../storage/support.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -65,7 +64,7 @@ it('a shutdown first repairs the files', async () => {
 })
 
 it('a shutdown waits for a repair in progress, tries once more with the reserve, and fails if the damage remains', async () => {
-  const first = deferred()
+  const first = Promise.withResolvers()
   const rewrite = vi.fn().mockReturnValueOnce(first.promise).mockRejectedValue(new Error('second'))
   const states = { current: { damage: 'damage', stats: () => ({ dbBytes: 0 }) }, rewrite }
   const diskSpace = { freeBytes: vi.fn().mockResolvedValueOnce(9).mockResolvedValue(1) }

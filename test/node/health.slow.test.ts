@@ -1,6 +1,5 @@
 // Readiness follows progress: a node that cannot serve is not ready and names the cause, and a slow node stays ready.
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { deferred } from '../../src/lib/deferred.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { STALL_MS } from '../../src/node/limits.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -63,7 +62,7 @@ const FAULTS = {
     return () => cluster.disk(name).stateWork.open()
   },
   apply(name) {
-    const gate = deferred()
+    const gate = Promise.withResolvers()
     const room = vi.spyOn(cluster.states.get(name).current, 'room').mockReturnValue(gate.promise)
     return () => {
       room.mockRestore()
@@ -146,7 +145,7 @@ describe('a node is not ready until the cause ends', () => {
     await cluster.advance(500)
     await cluster.stop(behind)
     await cluster.start(behind)
-    const gate = deferred()
+    const gate = Promise.withResolvers()
     const driver = cluster.node(behind).$driver
     const receive = driver.onSnapshot.bind(driver)
     const slowly = async function* (chunks) {

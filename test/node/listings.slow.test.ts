@@ -10,7 +10,6 @@ import type {
   NodeReadResult,
   NodeReadOptions,
 } from '../../src/node/facade.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import type { StateStore } from '../../src/node/ports.ts'
 import { Listings } from '../../src/node/reads/listings.ts'
@@ -262,7 +261,7 @@ describe('a stream of entries', () => {
 it.each(['abandoned', 'overdue'])('releases %s listings without waiting for their turn', async (reason) => {
   const bench = new Bench()
   const { store } = bench
-  const gate = deferred()
+  const gate = Promise.withResolvers()
   const open = store.openView.bind(store)
   store.openView = () => {
     const view = open()

@@ -3,7 +3,6 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const OPTIONS = { consistency: 'linearizable', timeoutMs: 60_000 }
@@ -87,7 +86,7 @@ async function restart() {
 
 /** Holds back the result of the storage read with this number, until `resume` is called. */
 function pauseAfter(step) {
-  const resumed = deferred()
+  const resumed = Promise.withResolvers()
   const pause = { steps: 0, resume: resumed.resolve }
   const intercept = (target: Record<string, (...query) => Promise<unknown>>, names) => {
     for (const name of names) {

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { IS_WINDOWS, skipOnWindows, skipUnderWine } from '../support/systems.ts'
+import { IS_WINDOWS, skipOnWindows } from '../support/systems.ts'
 
 function npmStart(build, program, args = '') {
   const cwd = mkdtempSync(join(tmpdir(), 'quorate start '))
@@ -30,8 +30,7 @@ test('passes on its arguments and the exit code', async () => {
   expect(await result).toEqual({ code: 7, output: 'dev,--nodes,5\n' })
 })
 
-test('starts nothing if the build fails', async (context) => {
-  skipUnderWine(context, 'the cmd.exe of Wine 8 continues after && even if the command has failed')
+test('starts nothing if the build fails', async () => {
   expect(await npmStart('process.exit(3)', 'console.log("started")').result).toEqual({ code: 3, output: '' })
 })
 

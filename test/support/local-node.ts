@@ -3,7 +3,6 @@
 import { EventEmitter } from 'node:events'
 import { superviseNode } from '../../src/cli/serve/serve-lifecycle.ts'
 import type * as published from '../../src/index.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 
 /** Imports the build, because vitest would otherwise transform every module of a node. */
 const PACKAGE = new URL('../../dist/index.js', import.meta.url).href
@@ -30,7 +29,7 @@ export function startLocally(
   const signals = new EventEmitter()
   let starting: Promise<published.RunningNode> | undefined
   let isRunning = true
-  const ended = deferred<number>()
+  const ended = Promise.withResolvers<number>()
   const exit = (code: number): void => {
     isRunning = false
     // Like a process exit, this closes everything, even if startup is in progress or has failed.

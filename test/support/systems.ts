@@ -6,10 +6,6 @@ export const IS_WINDOWS = process.platform === 'win32'
 
 export const skipOnWindows = ({ skip }: Pick<TestContext, 'skip'>, reason: string): void => skip(IS_WINDOWS, reason)
 
-/** For a limitation of Wine that Windows does not have. Wine sets this variable in every process. */
-export const skipUnderWine = ({ skip }: Pick<TestContext, 'skip'>, reason: string): void =>
-  skip(IS_WINDOWS && process.env['WINECONFIGDIR'] !== undefined, reason)
-
 export const skipUnlessLinux = ({ skip }: Pick<TestContext, 'skip'>): void =>
   skip(process.platform !== 'linux', 'needs Linux')
 

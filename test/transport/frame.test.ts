@@ -34,7 +34,7 @@ function prefix(fields: { length: number; type?: number; flags?: number; group?:
 }
 
 describe('reading', () => {
-  test('yields the same frames for any chunking', () => {
+  test('yields the same frames for any chunking', async () => {
     const part = fc.tuple(
       fc.integer({ min: 0, max: 255 }),
       fc.uint8Array({ maxLength: 30 }),
@@ -42,7 +42,7 @@ describe('reading', () => {
     )
     const frames = fc.array(part, { maxLength: 8 })
     const cuts = fc.array(fc.integer({ min: 1, max: 700 }), { minLength: 1, maxLength: 50 })
-    fc.assert(
+    await fc.assert(
       fc.property(frames, cuts, (list, sizes) => {
         const chunks = list.flatMap(([type, header, body]) => encodeFrame(type, header, [body]).chunks)
         const stream = Buffer.concat([MAGIC, ...chunks])
@@ -107,8 +107,8 @@ describe('invalid input', () => {
     expect(() => read(pieces)).toThrow(message)
   })
 
-  test('random bytes are either rejected or treated as incomplete', () => {
-    fc.assert(
+  test('random bytes are either rejected or treated as incomplete', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 300 })), fc.boolean(), (pieces, hasMagic) => {
         try {
           read(hasMagic ? [MAGIC, ...pieces] : pieces)

@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto'
 import { createServer } from 'node:net'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/lib/deferred.ts'
 import type { PeerRejection } from '../../src/node/ports.ts'
 import { acceptSocket } from '../../src/transport/encryption.ts'
 import {
@@ -102,7 +101,7 @@ describe("an impostor at a member's address", () => {
 
 describe('an admission that must be written to disk', () => {
   test('is confirmed once durable, and nothing is delivered before that', async () => {
-    const noted = deferred<undefined>()
+    const noted = Promise.withResolvers<undefined>()
     const handlers = new RecordingHandlers()
     const asked = new Set<string>()
     handlers.admit = ({ name }) => {
@@ -119,7 +118,7 @@ describe('an admission that must be written to disk', () => {
   test('closes the connection if it takes too long, and the next attempt succeeds', async () => {
     const handlers = new RecordingHandlers()
     const limits = { handshakeMsMax: 200 }
-    const stuck = deferred<undefined>()
+    const stuck = Promise.withResolvers<undefined>()
     handlers.admit = () => stuck.promise
     const [one, two] = [await cluster.start(1, { limits }), await cluster.start(2, { handlers, limits })]
     await until('the caller gives up', () => one.transport.stats()['connections_failed']! > 0)

@@ -114,14 +114,14 @@ describe('round trips', () => {
     expect(Buffer.concat(encodeMessage(message).chunks).toString('hex')).toBe(bytes.join(''))
   })
 
-  test('random entries round-trip byte for byte', () => {
+  test('random entries round-trip byte for byte', async () => {
     const entries = fc.array(
       fc.tuple(fc.constantFrom('normal', 'no-op', 'configuration'), fc.uint8Array({ maxLength: 9_000 })),
       {
         maxLength: 20,
       },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(entries, fc.nat(), (list, index) => {
         const message: WireMessage = {
           ...append,
@@ -294,8 +294,8 @@ describe('invalid frames', () => {
     })
   })
 
-  test('random headers are either rejected or decoded', () => {
-    fc.assert(
+  test('random headers are either rejected or decoded', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 255 }),
         fc.uint8Array({ maxLength: 80 }),

@@ -2,7 +2,6 @@
 import { once } from 'node:events'
 import net, { type AddressInfo, type Socket } from 'node:net'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/lib/deferred.ts'
 import { watchTlsHandshake } from '../../src/transport/encryption.ts'
 import { TRANSPORT_LIMITS } from '../../src/transport/limits.ts'
 import { TcpConnect } from '../../src/transport/tcp-connect.ts'
@@ -57,7 +56,7 @@ async function connectTo(...hosts: string[]) {
   onTestFinished(() => void server.close())
   const clock = new VirtualClock()
   const { resolver, lookups } = scriptedResolver(clock)
-  const outcome = deferred<Socket | string>()
+  const outcome = Promise.withResolvers<Socket | string>()
   const address = `peer:${(server.address() as AddressInfo).port}`
   const events = { onConnected: outcome.resolve, onFailed: outcome.resolve, onSlow: () => {} }
   const attempt = new TcpConnect({ clock, resolver, limits: TRANSPORT_LIMITS }, address, events)
@@ -128,7 +127,7 @@ test('the timeouts of discovery and of the handshake apply to each step', async 
 
 test('an admission that outlasts the handshake names the disk, and the peer connects when it has finished', async () => {
   cluster = await TestCluster.open(2)
-  const recorded = deferred<undefined>()
+  const recorded = Promise.withResolvers<undefined>()
   const handlers = Object.assign(new RecordingHandlers(), { admit: () => recorded.promise })
   const a = await cluster.start(1)
   const b = await cluster.start(2, { handlers, limits: { handshakeMsMax: 500 } })

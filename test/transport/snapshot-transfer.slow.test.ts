@@ -1,7 +1,6 @@
 // Tests snapshot transfer: backpressure, error reporting in both directions, and isolation from other traffic.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { StateSnapshot } from '../../src/node/ports.ts'
-import { deferred } from '../../src/lib/deferred.ts'
 import { ENCRYPTED, heartbeat, TestCluster, until, type TestNode } from './support/network.ts'
 
 let cluster: TestCluster
@@ -57,7 +56,7 @@ async function total(chunks: AsyncIterable<Uint8Array>): Promise<number> {
 describe('a transfer', () => {
   test('delivers all chunks in order, and resolves when the receiver has finished', async () => {
     const received: Buffer[] = []
-    const installed = deferred<void>()
+    const installed = Promise.withResolvers<void>()
     two.handlers.onSnapshot = async (from, term, chunks) => {
       expect([from.name, term]).toEqual(['n1', 7])
       for await (const chunk of chunks) received.push(Buffer.from(chunk))
@@ -82,7 +81,7 @@ describe('a transfer', () => {
   })
 
   test('applies backpressure for a slow reader, without treating it as dead', async () => {
-    const gate = deferred<void>()
+    const gate = Promise.withResolvers<void>()
     let bytes = 0
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       await gate.promise
@@ -105,7 +104,7 @@ describe('a transfer', () => {
   })
 
   test('does not block messages while it is stalled', async () => {
-    const gate = deferred<void>()
+    const gate = Promise.withResolvers<void>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       await gate.promise
       await total(chunks)
@@ -145,7 +144,7 @@ describe('a failed transfer', () => {
   })
 
   test('reports a source error to both sides', async () => {
-    const told = deferred<string>()
+    const told = Promise.withResolvers<string>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       await total(chunks).catch((error: Error) => {
         told.resolve(error.message)
@@ -163,8 +162,8 @@ describe('a failed transfer', () => {
   })
 
   test('fails both sides if the connection breaks, and a retry starts from the beginning', async () => {
-    const told = deferred<string>()
-    const begun = deferred<void>()
+    const told = Promise.withResolvers<string>()
+    const begun = Promise.withResolvers<void>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       begun.resolve()
       await total(chunks).catch((error: Error) => {
@@ -205,8 +204,8 @@ describe('a failed transfer', () => {
   })
 
   test('fails both sides if the sender closes', async () => {
-    const told = deferred<string>()
-    const begun = deferred<void>()
+    const told = Promise.withResolvers<string>()
+    const begun = Promise.withResolvers<void>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
       begun.resolve()
       await total(chunks).catch((error: Error) => told.resolve(error.message))

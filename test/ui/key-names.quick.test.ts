@@ -20,8 +20,8 @@ import {
 const anyKey = fc.uint8Array({ minLength: 1, maxLength: 20 }).map(fromBytes)
 
 describe('a key', () => {
-  it('round-trips through base64url and the URL, whatever its bytes', () => {
-    fc.assert(
+  it('round-trips through base64url and the URL, whatever its bytes', async () => {
+    await fc.assert(
       fc.property(anyKey, anyKey, (key, prefix) => {
         expect(toBase64url(key)).toBe(Buffer.from(key, 'latin1').toString('base64url'))
         expect(fromBase64url(toBase64url(key))).toBe(key)
@@ -100,11 +100,11 @@ describe('a URL fragment', () => {
   })
 })
 
-it('a name in an input keeps every byte that is not edited', () => {
+it('a name in an input keeps every byte that is not edited', async () => {
   const tricky = fc
     .array(fc.constantFrom('\\x41', '\\', '\n', '\xff', keyOfText('é'), '/'))
     .map((parts) => parts.join(''))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(anyKey, tricky), (key) => {
       const { text, parse } = editableName(key)
       // An input drops line breaks.

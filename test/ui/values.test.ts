@@ -15,7 +15,7 @@ const isJson = (text) => {
 }
 
 describe('JSON', () => {
-  it('is valid exactly when JSON.parse accepts it', () => {
+  it('is valid exactly when JSON.parse accepts it', async () => {
     const pieces = [
       '{',
       '}',
@@ -39,7 +39,7 @@ describe('JSON', () => {
       '\t',
       '\u00a0',
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(...pieces), { maxLength: 9 }), (parts) => {
         const text = parts.join('')
         expect([text, jsonFaultOf(text) === undefined]).toEqual([text, isJson(text)])
@@ -48,7 +48,7 @@ describe('JSON', () => {
       }),
       { numRuns: 5_000 },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.json(), (text) => {
         expect(jsonFaultOf(text)).toBeUndefined()
       }),
@@ -78,7 +78,7 @@ describe('JSON', () => {
     expect(jsonFaultOf('{\n\n  x')).toMatchObject({ at: 5, line: 3 })
   })
 
-  it('preserves every number, name and escape when formatted', () => {
+  it('preserves every number, name and escape when formatted', async () => {
     const text = '{"n":12345678901234567890.10,"e":1E400,"n":-0,"u":"\\u00e9\\/","empty":{},"list":[[],[1,2]]}'
     expect(format(text)).toBe(`{
   "n": 12345678901234567890.10,
@@ -94,7 +94,7 @@ describe('JSON', () => {
     ]
   ]
 }`)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.json(), (json) => {
         expect(JSON.parse(format(json))).toEqual(JSON.parse(json))
       }),
@@ -138,7 +138,7 @@ describe('bytes', () => {
 })
 
 describe('JSON formatting', () => {
-  it('lays out lines like JSON.stringify, whatever the strings contain', () => {
+  it('lays out lines like JSON.stringify, whatever the strings contain', async () => {
     const { json } = fc.letrec((tie) => ({
       text: fc.constantFrom('', '}', 'a]', '{', '[', ',', ':', '"', '\n'),
       json: fc.oneof(
@@ -148,18 +148,18 @@ describe('JSON formatting', () => {
         fc.dictionary(tie('text'), tie('json'), { maxKeys: 3 }),
       ),
     }))
-    fc.assert(
+    await fc.assert(
       fc.property(json, (value) => {
         expect(format(JSON.stringify(value))).toBe(JSON.stringify(value, undefined, 2))
       }),
     )
   })
 
-  it('preserves every token and line ending, including the final one', () => {
+  it('preserves every token and line ending, including the final one', async () => {
     expect(prettyPrint('{"n":1.0}\r\n')).toBe('{\r\n  "n": 1.0\r\n}\r\n')
     expect(compact('{\n  "n": 1.0,\n  "a b": [ ]\n}\n')).toBe('{"n":1.0,"a b":[]}\n')
     expect(prettyPrint('{"n":')).toBe('{"n":')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.json(), (text) => {
         expect(prettyPrint(compact(text))).toBe(prettyPrint(text))
       }),

@@ -57,7 +57,7 @@ const GLIBC_MEMORY = {
 /** A development cluster holds little data. The defaults of `quorate serve` would preallocate 96 MiB for each node. */
 const SMALL_PREALLOCATION = { QUORATE_LOG_SEGMENT_SIZE: '4MiB', QUORATE_BALLAST_SIZE: '0' }
 
-/** V8 settings: one helper thread, and a 16 MiB semi-space (the default in Node.js 20). */
+/** V8 settings: one helper thread, and a 16 MiB semi-space. */
 const V8_OPTIONS = ['--v8-pool-size=1', '--max-semi-space-size=16']
 
 /** Settings that differ per node and therefore must not be inherited. */

@@ -6,7 +6,6 @@
 import { ownCopy } from '../../lib/bytes.ts'
 import type { PutCommand } from '../../api/commands.ts'
 import { isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
-import { deferred } from '../../lib/deferred.ts'
 import type { ClientCore } from '../core.ts'
 import { leaseRequest } from './lease-info.ts'
 import { discardLease, grant, newTerm, renew, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
@@ -154,7 +153,7 @@ export class KeptRegistration implements UpdatableRegistration {
 
   async #renew(term: LeaseTerm): Promise<void> {
     const { lapses } = term
-    const woken = deferred<void>()
+    const woken = Promise.withResolvers<void>()
     this.#wake = woken.resolve
     const renewing = (this.#key === 'missing' ? renew : renewWhenDue)(this.#core, this.#supervisor, term)
     const renewal = await Promise.race([renewing, woken.promise]).catch((error: unknown) => this.#fail(term, error))

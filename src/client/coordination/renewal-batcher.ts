@@ -5,7 +5,6 @@ import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { LEASE_KEYS_HEADER, RENEWAL_DELAY_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { deferred, type Deferred } from '../../lib/deferred.ts'
 import { batchRequest, failureOfItem, parseCommandOutcomes } from '../calls/batch-request.ts'
 import { Call } from '../connection/call.ts'
 import { header, ResponseError } from '../connection/responses.ts'
@@ -35,7 +34,7 @@ export interface Renewal {
 }
 
 interface PendingRenewal extends RenewalPlan {
-  readonly outcome: Deferred<Renewal | undefined>
+  readonly outcome: PromiseWithResolvers<Renewal | undefined>
   isCancelled: boolean
   /** Stops the timer, or leaves the request. */
   withdraw(): void
@@ -82,7 +81,12 @@ export class RenewalBatcher {
   ): Promise<Renewal | undefined> {
     const { signal, context } = supervisor
     if (signal.aborted) throw supervisor.cancellation()
-    const pending: PendingRenewal = { ...plan, outcome: deferred(), isCancelled: false, withdraw: () => {} }
+    const pending: PendingRenewal = {
+      ...plan,
+      outcome: Promise.withResolvers(),
+      isCancelled: false,
+      withdraw: () => {},
+    }
     const unlisten = context.abortListeners.add(signal, () => {
       pending.isCancelled = true
       pending.withdraw()
@@ -135,7 +139,7 @@ export class RenewalBatcher {
     try {
       await core.track(call)
     } catch (error) {
-      for (const { outcome } of batch) outcome.reject(error as Error)
+      for (const { outcome } of batch) outcome.reject(error)
     }
   }
 
@@ -154,7 +158,7 @@ export class RenewalBatcher {
         this.#core.answer('keepAlive', { result: results[at]!, attempts })
         outcome.resolve({ sentAtMs, hasKeys: keys?.length === renewals.length ? keys[at] === '1' : undefined })
       } catch (error) {
-        outcome.reject(error as Error)
+        outcome.reject(error)
       }
     }
   }

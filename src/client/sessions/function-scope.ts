@@ -9,22 +9,18 @@ export interface ScopedCall<State> {
 
 export class FunctionScope<State> {
   readonly #storage = new AsyncLocalStorage<ScopedCall<State>>()
-  #running = 0
 
   /** The innermost call from which the running code stems. */
   get current(): ScopedCall<State> | undefined {
-    return this.#running === 0 ? undefined : this.#storage.getStore()
+    return this.#storage.getStore()
   }
 
   /** Calls the function. Call `leave` once it has finished, even if it has failed. */
   enter<T>(call: ScopedCall<State>, body: () => T): T {
-    this.#running++
     return this.#storage.run(call, body)
   }
 
   leave(call: ScopedCall<State>): void {
     call.state = undefined
-    // Before Node.js 24, an enabled storage slows down every promise in the process.
-    if (--this.#running === 0) this.#storage.disable()
   }
 }

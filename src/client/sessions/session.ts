@@ -2,7 +2,6 @@
 // acknowledges it, and returns that result for a retry instead of applying the write again (Ongaro's Raft dissertation,
 // section 6.3).
 import { assert } from '../../lib/assert.ts'
-import { deferred, type Deferred } from '../../lib/deferred.ts'
 import type { SessionId } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { StoreIdentity } from '../../api/store-identity.ts'
@@ -38,7 +37,7 @@ export class ClientSession {
   /** Resolved numbers above `#lowest`. The set stays small, because most responses arrive in order. */
   readonly #resolvedAbove = new Set<number>()
   #next = 1
-  #advanced: Deferred<void> | undefined
+  #advanced: PromiseWithResolvers<void> | undefined
   readonly #ttlMs: number
   /** When the last successful request was sent. The store counts the TTL from a later time. */
   #usedAtMs: number
@@ -87,7 +86,7 @@ export class ClientSession {
 
   /** Resolves when the lowest unresolved number is resolved. */
   whenAdvanced(): Promise<void> {
-    return (this.#advanced ??= deferred<void>()).promise
+    return (this.#advanced ??= Promise.withResolvers<void>()).promise
   }
 
   get acknowledgedBelow(): number {

@@ -5,7 +5,6 @@ import type { CommandResult } from '../../api/command-results.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
 import { decodeEntry } from '../../api/codec/command-codec.ts'
 import { assert } from '../../lib/assert.ts'
-import { type Deferred, deferred } from '../../lib/deferred.ts'
 import {
   type Execution,
   initialMeta,
@@ -73,7 +72,7 @@ export class Applier {
   /** The entry that was applied last, or is being applied. */
   #current: LogEntry | undefined
   /** Set while `pause` waits for the current entry to finish. */
-  #pauseRequest: Deferred<void> | undefined
+  #pauseRequest: PromiseWithResolvers<void> | undefined
   #isPaused = false
   #isStopped = false
   /** True while the current entry is partly applied and is waiting for the disk or yielding. */
@@ -123,7 +122,7 @@ export class Applier {
   pause(): Promise<void> {
     this.#isPaused = true
     if (!this.#isRunning) return Promise.resolve()
-    this.#pauseRequest = deferred()
+    this.#pauseRequest = Promise.withResolvers()
     return this.#pauseRequest.promise
   }
 

@@ -2,7 +2,6 @@
 // from the window of recent revisions or from the stored history, so a slow reader costs no memory. The same holds
 // for events that do not fit in the memory budget: the watcher drops them, waits for memory, and reads them again.
 import { QuorateError } from '../../api/errors.ts'
-import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { Revision, RevisionId } from '../../kv/types.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
@@ -114,7 +113,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   /** The size of the events that were dropped for lack of memory, or 0. */
   #neededBytes = 0
   /** Set while the reader pauses between pages of initial entries. */
-  #listingPause: Deferred<void> | undefined
+  #listingPause: PromiseWithResolvers<void> | undefined
 
   constructor(
     request: NodeWatchRequest,
@@ -311,7 +310,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     }
     const entries = items.flatMap(entriesOf)
     if (!this.#tryHold(entries.reduce((bytes, entry) => bytes + entrySize(entry), 0))) rewind()
-    else if (!this.#sink.onInitial(entries)) this.#listingPause = deferred()
+    else if (!this.#sink.onInitial(entries)) this.#listingPause = Promise.withResolvers()
     this.#request.memory?.release()
     return true
   }

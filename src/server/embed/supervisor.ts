@@ -2,7 +2,6 @@
 import type { Logger } from '../../node/ports.ts'
 import { WarningLog } from '../observability/warning-log.ts'
 import type { LoadedConfig, NodeConfig } from '../config/index.ts'
-import { deferred, type Deferred } from '../../lib/deferred.ts'
 import { codeOf, shouldRestart } from '../restart-policy.ts'
 import { startWith, type ListeningAddress, type OpenPorts, type StartedNode } from '../start-node.ts'
 import { MemoryServer } from './memory-server.ts'
@@ -15,7 +14,7 @@ export class InProcessSupervisor {
   #config: NodeConfig
   readonly #log: Logger
   readonly #ports: OpenPorts
-  readonly #failed: Deferred<Error> = deferred()
+  readonly #failed: PromiseWithResolvers<Error> = Promise.withResolvers()
   #started: StartedNode | undefined
   #server: MemoryServer | undefined
   #restarting: Promise<void> | undefined

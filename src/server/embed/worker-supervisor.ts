@@ -2,7 +2,6 @@
 import { pathToFileURL } from 'node:url'
 import { MessageChannel, Worker, type MessagePort } from 'node:worker_threads'
 import { ConfigError } from '../config/index.ts'
-import { deferred } from '../../lib/deferred.ts'
 import type { Logger } from '../../node/ports.ts'
 import { packageFile } from '../../package-root.ts'
 import type { ListeningAddress } from '../running-node.ts'
@@ -42,7 +41,7 @@ export class WorkerSupervisor {
   httpAddress: ListeningAddress | undefined
   readonly #worker: Worker
   readonly #ended: Promise<void>
-  readonly #failed = deferred<Error>()
+  readonly #failed = Promise.withResolvers<Error>()
   #isClosing = false
   #closeError: Error | undefined
 

@@ -1,6 +1,6 @@
 // Decides which JSON Web Keys can verify a token, and with which algorithms. jose's verification is not used, because
 // it lacks Ed448 and secp256k1, and finds a key unusable only when a token arrives.
-import { constants, createPublicKey, verify, type JsonWebKey, type KeyObject } from 'node:crypto'
+import { constants, createPublicKey, verify, type KeyObject } from 'node:crypto'
 import type { JsonObject } from '../../lib/objects.ts'
 
 /** RFC 7518, 3.3. */
@@ -22,7 +22,7 @@ export const ALGORITHMS = [...ALGORITHMS_OF.values()].flat()
 
 export interface IssuerKey {
   /** Only the fields that decide what the key verifies, in a fixed order and spelling. */
-  readonly jwk: JsonWebKey & { readonly kid?: string }
+  readonly jwk: JsonObject & { readonly kid?: string }
   /** Identifies the key by its content, because an issuer may reuse an ID. */
   readonly text: string
   readonly algorithms: readonly string[]

@@ -1,17 +1,12 @@
 // An empty cluster is not bootstrapped over the complete backups of a cluster with its ID or its settings.
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
 import { checkNoEarlierBackups } from '../../../src/backup/schedule/bootstrap-guard.ts'
 import { DirectoryBackend } from '../../../src/backup/schedule/directory-backend.ts'
 import { SchedulerHarness } from './scheduler-harness.ts'
 import { temporaryDirectory, TestSource } from './test-source.ts'
-
-const flags = process.execArgv
-// The child process runs the TypeScript sources, which Node.js 20 cannot load without help.
-beforeEach(() => (process.execArgv = ['--import', 'tsx']))
-afterEach(() => (process.execArgv = flags))
 
 const [OWN, OTHER] = ['00000000000000aa', '00000000000000bb']
 

@@ -1,7 +1,6 @@
 // Tests that the scheduler stops at the backups of a rolled-back or cloned cluster, and at no others.
 import { describe, expect, it } from 'vitest'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
-import { deferred } from '../../../src/lib/deferred.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { planRestore } from '../../../src/restore/from-archive.ts'
 import { seedsOr } from '../../support/seed.ts'
@@ -186,7 +185,7 @@ describe('a node that holds the duty', () => {
 
   it('abandons a base backup in progress', async () => {
     const [bucket, node, clone] = await twoWriters()
-    const [started, resumed] = [deferred(), deferred()]
+    const [started, resumed] = [Promise.withResolvers(), Promise.withResolvers()]
     const copyState = node.source.copyState.bind(node.source)
     node.source.copyState = (timeoutMs) => {
       started.resolve()

@@ -99,9 +99,9 @@ it('frees the slot of failed work, and rejects cancelled work without starting i
   expect(pool.used).toBe(0)
 })
 
-it('keeps the order of each connection, stays within its bound, and ends empty', () => {
+it('keeps the order of each connection, stays within its bound, and ends empty', async () => {
   const step = fc.record({ isRelease: fc.boolean(), pick: fc.nat(50), account: fc.nat(1), cost: fc.nat(9) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
       const { pool, started, tickets, admit, release, drain } = setUp({ capacity: 10, allowance: 3 })
       const connections = [{}, {}, {}, undefined]

@@ -235,7 +235,7 @@ it('rejects streams above the limit of a connection, and still serves its other 
   const client = node.open({}, { maxSessionMemory: 100 })
   const streams = []
   while (streams.length < 5_001) {
-    // The client of Node.js 24 fails its own session once it has queued 5,000 frames, so let it send them.
+    // The client of Node.js fails its own session once it has queued 5,000 frames, so let it send them.
     if (streams.length % 500 === 0) await client.call('KV/Put', { key: bytes('works') })
     streams.push(client.stream('Watch/Watch'))
   }

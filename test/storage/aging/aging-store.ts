@@ -3,7 +3,6 @@
 import { SCALE } from './scale.ts'
 import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
 import { DEFAULT_RETENTION } from '../../../src/kv/index.ts'
-import { deferred } from '../../../src/lib/deferred.ts'
 import { Applier } from '../../../src/node/driver/applier.ts'
 import { HistoryLimits } from '../../../src/node/time/history-limits.ts'
 import { LEVELDB_DEFAULTS } from '../../../src/storage/state-db/disk/leveldb-options.ts'
@@ -97,7 +96,7 @@ export class AgingStore {
   }
 
   async #apply(commands) {
-    this.#applied = deferred()
+    this.#applied = Promise.withResolvers()
     const data = entryOf(commands, this.#timeMs, { wallMs: WALL_MS + this.#timeMs })
     this.applier.enqueue([{ term: 1, index: this.store.meta.index + 1, kind: 'normal', data }])
     const { meta, changes, omittedBytes, results } = await this.#applied.promise

@@ -1,6 +1,5 @@
 // A state database with an applier, for tests that need the real state machine on real storage.
 import { initialMeta, recordHash, rowHash } from '../../../src/kv/index.ts'
-import { deferred } from '../../../src/lib/deferred.ts'
 import { Applier } from '../../../src/node/driver/applier.ts'
 import { encodeBatch } from '../../api/command-codec-samples.ts'
 import { CONFIGURATION, realClock } from './support.ts'
@@ -41,7 +40,7 @@ export class AppliedState {
   }
 
   async applyEntry(data) {
-    this.#done = deferred()
+    this.#done = Promise.withResolvers()
     this.applier.enqueue([{ term: 1, index: this.store.meta.index + 1, kind: 'normal', data }])
     try {
       return await this.#done.promise

@@ -77,8 +77,8 @@ describe('the cache', () => {
     expect(text(cache.get('a', true))).toBe('new')
   })
 
-  it('returns only the latest data, and stays within its limit', () => {
-    fc.assert(
+  it('returns only the latest data, and stays within its limit', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 20_000 }),
         fc.array(operation, { maxLength: 300 }),

@@ -120,14 +120,14 @@ function storedRecord(value: KeyRecord): Buffer {
 }
 
 describe('the codecs', () => {
-  it('round-trip every pointer and record', () => {
-    fc.assert(
+  it('round-trip every pointer and record', async () => {
+    await fc.assert(
       fc.property(key, fc.oneof(pointer, weighed), (name, value) => {
         const stored = storedPointer(name, value)
         expect(decodePointer(pointerKey(name), stored)).toEqual(value)
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(record, withStep), (value) => {
         const stored = storedRecord(value)
         expect(decodeRecord(recordKey(value.at), stored)).toEqual(value)
@@ -135,8 +135,8 @@ describe('the codecs', () => {
     )
   })
 
-  it('round-trip purge lists, each keyed by its last change', () => {
-    fc.assert(
+  it('round-trip purge lists, each keyed by its last change', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 400 }), (steps) => {
         const items = itemsOf(steps)
         const writer = new PurgeListWriter()
@@ -165,8 +165,8 @@ describe('the codecs', () => {
     expect(list(2, 9, 0, 3, 0x61)).toThrow(/cut short/)
   })
 
-  it('reject values that are truncated, modified, or read under another key', () => {
-    fc.assert(
+  it('reject values that are truncated, modified, or read under another key', async () => {
+    await fc.assert(
       fc.property(record, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, at, change) => {
         const at13 = recordKey(value.at)
         const stored = Buffer.from(storedRecord(value))
@@ -210,15 +210,15 @@ describe('the codecs', () => {
     reader.end()
   })
 
-  it('sort user keys by bytes and records by revision', () => {
-    fc.assert(
+  it('sort user keys by bytes and records by revision', async () => {
+    await fc.assert(
       fc.property(revisionId, revisionId, (a, b) => {
         const order = Math.sign(a.revision - b.revision) || Math.sign(a.sub - b.sub)
         expect(Buffer.compare(recordKey(a), recordKey(b))).toBe(order)
         expect(revisionOf(recordKey(a))).toEqual(a)
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(key, key, (a, b) => {
         expect(Buffer.compare(pointerKey(a), pointerKey(b))).toBe(a < b ? -1 : a > b ? 1 : 0)
         expect(userKeyOf(pointerKey(a))).toBe(a)

@@ -3,7 +3,6 @@ import { ClassicLevel } from 'classic-level'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
-import { deferred } from '../../../src/lib/deferred.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { Database } from '../../../src/storage/state-db/disk/database.ts'
 import { LEVELDB_DEFAULTS } from '../../../src/storage/state-db/disk/leveldb-options.ts'
@@ -50,7 +49,7 @@ async function grow() {
 
 /** Delays the next compaction until `resume` is called. */
 function holdCompaction() {
-  const [started, resumed] = [deferred(), deferred()]
+  const [started, resumed] = [Promise.withResolvers(), Promise.withResolvers()]
   compactRange.mockImplementationOnce(async function (...range) {
     started.resolve()
     await resumed.promise
@@ -246,7 +245,7 @@ it('a slice waits for reads from before the last write, and the next write waits
     return batch.write()
   }
   await write(1)
-  const slowRead = deferred()
+  const slowRead = Promise.withResolvers()
   vi.spyOn(ClassicLevel.prototype, 'getMany').mockReturnValueOnce(slowRead.promise)
   const reading = engine.getMany([key])
   await write(2)

@@ -20,10 +20,10 @@ it.each([
   expect(JSON.stringify(encodeDistrust(decodeDistrust(stored)))).toBe(JSON.stringify(stored))
 })
 
-it('no wording changes the kind, in this release or after a rollback', () => {
+it('no wording changes the kind, in this release or after a rollback', async () => {
   const phrases = ['the state in ', ' is damaged: ', 'pointer is missing, but ', ' failed with ENOENT', '\n', 'x']
   const reasons = fc.array(fc.constantFrom(...phrases), { maxLength: 4 }).map((parts) => parts.join(''))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom('file-fault', 'verdict'), reasons, (kind, reason) => {
       const stored = encodeDistrust({ kind, reason, state: 1, atMs: 9, earlier: 'none' })
       expect([decodeDistrust(stored).kind, RELEASED.test(stored.reason)]).toEqual([kind, kind === 'file-fault'])

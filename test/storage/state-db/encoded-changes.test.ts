@@ -54,8 +54,8 @@ function encoded(changes: readonly KeyChange[], own: number): EncodedChanges {
 const steps = fc.array(written, { minLength: 1, maxLength: 40 })
 
 describe('encoded changes', () => {
-  it('return every change, both decoded and in stored form', () => {
-    fc.assert(
+  it('return every change, both decoded and in stored form', async () => {
+    await fc.assert(
       fc.property(steps, fc.nat({ max: 40 }), (all, own) => {
         const changes = changesOf(all)
         const list = encoded(changes, own)
@@ -77,8 +77,8 @@ describe('encoded changes', () => {
     )
   })
 
-  it('find a change by revision, and the first change at or after a revision', () => {
-    fc.assert(
+  it('find a change by revision, and the first change at or after a revision', async () => {
+    await fc.assert(
       fc.property(steps, fc.nat({ max: 40 }), fc.nat({ max: 120 }), fc.nat({ max: 3 }), (all, own, ahead, sub) => {
         const changes = changesOf(all)
         const list = encoded(changes, own)

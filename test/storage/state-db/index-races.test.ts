@@ -1,7 +1,6 @@
 // Interleavings of the pointer index that are too narrow for a random log to find reliably.
 import { expect, it, onTestFinished } from 'vitest'
 import { ALL_KEYS } from '../../../src/api/ranges.ts'
-import { deferred } from '../../../src/lib/deferred.ts'
 import { memoryFixture, textOf, until, Writer } from './support.ts'
 
 const VALUE = Buffer.from('v')
@@ -21,7 +20,7 @@ async function open() {
   })
   const { current: store } = await fixture.open({ cacheBytesMax: 0, indexSpareBytes: 0, batchDelayMs: 0 })
   onTestFinished(() => store.close())
-  const holdNextRead = () => (held = { started: deferred(), released: deferred() })
+  const holdNextRead = () => (held = { started: Promise.withResolvers(), released: Promise.withResolvers() })
   return { store, writer: new Writer(store), holdNextRead }
 }
 

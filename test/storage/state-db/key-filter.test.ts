@@ -14,8 +14,8 @@ function filterOf(bytes: number, keys: readonly string[]): KeyFilter {
 const names = (prefix: string): string[] => Array.from({ length: 10_000 }, (_, nth) => `${prefix}/${nth}`)
 
 describe('the key filter', () => {
-  it('contains every added key, at any filter size', () => {
-    fc.assert(
+  it('contains every added key, at any filter size', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 500 }), fc.array(fc.string(), { maxLength: 500 }), (bytes, keys) => {
         const filter = filterOf(bytes, keys)
         expect(keys.filter((key) => !filter.mayContain(hashOf(key)))).toEqual([])

@@ -6,7 +6,6 @@ import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { encodeResult } from '../../../src/api/codec/result-codec.ts'
 import { ALL_KEYS, rangeOfPrefix } from '../../../src/api/ranges.ts'
-import { deferred } from '../../../src/lib/deferred.ts'
 import { journalRange, META_KEY } from '../../../src/storage/state-db/format/keys.ts'
 import { stateFormatOf } from '../../../src/storage/state-db/format/meta-codec.ts'
 import { openValue } from '../../../src/storage/state-db/format/stored-value.ts'
@@ -70,7 +69,7 @@ it('gives the results and the state of a replica that never flushes', async () =
   const long = put(KEYS[0], 'x'.repeat(300))
   const log = fc.array(fc.array(anyCommand, { minLength: 1, maxLength: 10 }), { minLength: 3, maxLength: 8 })
   await fc.assert(
-    fc.asyncProperty(log, async (entries) => {
+    fc.property(log, async (entries) => {
       const fixture = await memoryFixture()
       const reference = new Replica()
       const state = await AppliedState.open(fixture, TINY)
@@ -93,7 +92,7 @@ it('gives the results and the state of a replica that never flushes', async () =
 it('is atomic for readers, snapshots and crashes at every write', async () => {
   const seen = new Set()
   for (let writes = 0, isHalted = true; isHalted; writes++) {
-    const [halted, resumed] = [deferred(), deferred()]
+    const [halted, resumed] = [Promise.withResolvers(), Promise.withResolvers()]
     let left = Infinity
     const fixture = await memoryFixture(async (kind, work) => {
       await Promise.resolve()

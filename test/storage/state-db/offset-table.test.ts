@@ -30,8 +30,8 @@ const operation = fc.record({
 })
 
 describe('the offset table', () => {
-  it('finds each added key at its latest offset, and nothing else', () => {
-    fc.assert(
+  it('finds each added key at its latest offset, and nothing else', async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 200 }), (steps) => {
         const shelf = new Shelf()
         const model = new Map<string, number>()

@@ -3,7 +3,6 @@ import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Revision } from '../../../src/kv/types.ts'
-import { deferred } from '../../../src/lib/deferred.ts'
 import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { scanRows, type EngineStore, type StateEngine } from '../../../src/storage/state-db/disk/engine.ts'
@@ -146,7 +145,7 @@ describe.each(STORES)('partitions over %s', (_name, makeStore) => {
 })
 
 it('partitions are removed in order even if a read delays the oldest, because a gap would look like corruption', async () => {
-  const slow = deferred<void>()
+  const slow = Promise.withResolvers<void>()
   let isSlow = false
   const store = new MemoryStore({
     schedule: async (kind, work) => {

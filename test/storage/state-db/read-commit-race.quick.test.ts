@@ -1,7 +1,6 @@
 // Tests the race between a disk read and a commit. A late read result must never hide a newer commit, either in the
 // result or in the cache. The engine used here completes reads on request.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/lib/deferred.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
 import { ENGINE_CALLS_MAX } from '../../../src/storage/state-db/disk/engine-limiter.ts'
 import { Writer, startupScanFinished, latestOf, memoryFixture, textOf, until, type MemoryFixture } from './support.ts'
@@ -22,7 +21,7 @@ async function heldHome(): Promise<Held> {
     await Promise.resolve()
     const result = work()
     if (kind === 'read' && isHeld) {
-      const gate = deferred<void>()
+      const gate = Promise.withResolvers<void>()
       gates.push(() => gate.resolve())
       await gate.promise
     }

@@ -1,6 +1,5 @@
 // Tests the read fence: a write waits for all reads that started before the previous write finished.
 import { describe, expect, it } from 'vitest'
-import { deferred, type Deferred } from '../../../src/lib/deferred.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import { ReadFence } from '../../../src/storage/state-db/disk/read-fence.ts'
@@ -13,7 +12,7 @@ const turn = () => new Promise((resolve) => setImmediate(resolve))
 describe('the read fence', () => {
   it('lets a read overlap one write, and makes the second write wait', async () => {
     const fence = new ReadFence()
-    const [old, young] = [deferred<void>(), deferred<void>()]
+    const [old, young] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const log: string[] = []
     const reading = fence.read(() => old.promise)
     await fence.write(async () => void log.push('first'))
@@ -30,10 +29,10 @@ describe('the read fence', () => {
 
   it('does not wait for reads that started after the last write', async () => {
     const fence = new ReadFence()
-    let reads: Deferred<void>[] = []
+    let reads: PromiseWithResolvers<void>[] = []
     for (let write = 0; write < 100; write++) {
       const before = reads
-      reads = Array.from({ length: 3 }, () => deferred<void>())
+      reads = Array.from({ length: 3 }, () => Promise.withResolvers<void>())
       for (const { promise } of reads) void fence.read(() => promise)
       for (const read of before) read.resolve(undefined)
       await fence.write(async () => {})
@@ -57,7 +56,7 @@ describe('the read fence', () => {
 })
 
 it('the in-memory engine rejects access patterns that make LevelDB return old values', async () => {
-  const slow = deferred<void>()
+  const slow = Promise.withResolvers<void>()
   let isSlow = false
   const store = new MemoryStore({
     schedule: async (kind, work) => {

@@ -1,6 +1,5 @@
 // Records have their own database, so a batch has two parts. These tests crash between them.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/lib/deferred.ts'
 import type { Clock } from '../../../src/node/ports.ts'
 import type { EngineBatch } from '../../../src/storage/state-db/disk/engine.ts'
 import { isRecordKey, pointerKey, recordKey } from '../../../src/storage/state-db/format/keys.ts'
@@ -103,7 +102,7 @@ describe('a state in two databases', () => {
   })
 
   it('copies only complete batches for a snapshot, waiting for a half-written one', async () => {
-    const halted = deferred<void>()
+    const halted = Promise.withResolvers<void>()
     const disk = new HaltingDisk(halted.promise)
     const fixture = await memoryFixture(disk.schedule)
     const { current: store } = await fixture.open()

@@ -5,7 +5,6 @@ import { text } from 'node:stream/consumers'
 import { parentPort } from 'node:worker_threads'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { PendingCalls } from '../../../src/stores/calls.ts'
-import { skipUnderWine } from '../../support/systems.ts'
 
 const { SILENT, relayed } = vi.hoisted(() => ({ SILENT: { host: 'silent', port: 1 }, relayed: { silentDials: 0 } }))
 
@@ -122,8 +121,7 @@ test('an established connection has no timeout, and outlives changes of its rout
   expect(await response).toBe('a12')
 })
 
-test('connections above the limit are reset, and each one that closes frees one slot', async (context) => {
-  skipUnderWine(context, 'Wine reports the reset of a new connection as an orderly close')
+test('connections above the limit are reset, and each one that closes frees one slot', async () => {
   const open = await startRelay((await startNode('a')).address)
   const held = [await open(), await open()]
   for (let round = 0; round < 3; round++) {

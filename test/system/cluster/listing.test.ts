@@ -11,7 +11,7 @@ const KEYS = scaled(50_000, 1_000_000)
 const KEYS_A_WRITE = 125
 const WRITERS = 16
 const VALUE = 'v'.repeat(32)
-/** Garbage alone causes up to about 70 MiB on Node.js 24. A buffered listing of a million keys takes far more. */
+/** Garbage alone causes up to about 70 MiB. A buffered listing of a million keys takes far more. */
 const GROWTH_MAX_MIB = 100
 /** What the manual tells operators to give a node. */
 const MEMORY_MAX_MIB = 512

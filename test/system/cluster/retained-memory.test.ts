@@ -173,28 +173,23 @@ async function bufferBytes() {
   }
 }
 
-// With slabs of 8 KiB, as on Node.js 20, so few of them cannot be told from other buffers.
-it.for(Object.entries({ ...CLIENT_CASES, ...NODE_CASES }))(
-  '%s keeps no larger buffer alive',
-  async ([name, run], context) => {
-    context.skip(Buffer.poolSize < 65_536, 'needs the larger slabs of Node.js 24')
-    await using client = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })
-    const prefix = `${name.replaceAll(' ', '-')}/`
-    const mirror = await ready(client.mirror(prefix))
-    const kept = [await run(client, `${prefix}first`)]
-    const before = await bufferBytes()
-    for (let nth = 0; nth < REPEATS; nth++) {
-      await Promise.all(cluster.nodes.map(({ pid }) => probes.useUpSlab(pid)))
-      for (let part = 0; part < 3; part++) Buffer.allocUnsafe(Buffer.poolSize / 2 - 1)
-      kept.push(await run(client, `${prefix}${100 + nth}`))
-    }
-    await mirror.refresh()
-    const after = await bufferBytes()
-    for (const where of ['leader', 'follower', 'other', ...(name in CLIENT_CASES ? ['client'] : [])])
-      expect.soft((after[where] - before[where]) / Buffer.poolSize, where).toBeLessThan(SLABS_MAX)
-    expect(kept).toHaveLength(REPEATS + 1)
-  },
-)
+it.for(Object.entries({ ...CLIENT_CASES, ...NODE_CASES }))('%s keeps no larger buffer alive', async ([name, run]) => {
+  await using client = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })
+  const prefix = `${name.replaceAll(' ', '-')}/`
+  const mirror = await ready(client.mirror(prefix))
+  const kept = [await run(client, `${prefix}first`)]
+  const before = await bufferBytes()
+  for (let nth = 0; nth < REPEATS; nth++) {
+    await Promise.all(cluster.nodes.map(({ pid }) => probes.useUpSlab(pid)))
+    for (let part = 0; part < 3; part++) Buffer.allocUnsafe(Buffer.poolSize / 2 - 1)
+    kept.push(await run(client, `${prefix}${100 + nth}`))
+  }
+  await mirror.refresh()
+  const after = await bufferBytes()
+  for (const where of ['leader', 'follower', 'other', ...(name in CLIENT_CASES ? ['client'] : [])])
+    expect.soft((after[where] - before[where]) / Buffer.poolSize, where).toBeLessThan(SLABS_MAX)
+  expect(kept).toHaveLength(REPEATS + 1)
+})
 
 it('an entry does not keep the text from which its key was sliced', async () => {
   await using client = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })

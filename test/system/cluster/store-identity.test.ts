@@ -2,7 +2,6 @@
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
-import { deferred } from '../../../src/lib/deferred.ts'
 import { Client } from '../../../src/client/index.ts'
 import { run } from '../../cli/data-harness.ts'
 import { call, StoreCluster } from '../../support/store-cluster.ts'
@@ -169,7 +168,7 @@ test('fences, transactions and listings do not cross into a store that is create
   await listing.next()
 
   const seen = []
-  const { promise: replaced, resolve } = deferred()
+  const { promise: replaced, resolve } = Promise.withResolvers()
   const transactions = [{}, { sessions: false }].flatMap((options) =>
     [false, true].map(async (readsAgain) =>
       (await unaware(options)).transaction(async (one) => {

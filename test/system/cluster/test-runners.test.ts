@@ -50,7 +50,6 @@ const VITEST_CONFIG = String.raw`export default { test: { server: { deps: { exte
 const RUNNERS = IS_FULL ? ['jest-latest', 'vitest-latest'] : ['jest-29', 'jest-30', 'vitest-3', 'vitest-5']
 
 test.for(RUNNERS)('advance moves the timers of %s', async (name, context) => {
-  context.skip(name === 'vitest-5' && process.versions.node.startsWith('20.'), 'vitest 5 needs Node.js 22')
   const runner = programFor(context, name)
   const { file, text, args } = name.startsWith('jest') ? JEST : VITEST
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-runner-'))

@@ -1,6 +1,5 @@
 // A snapshot transfer between two nodes, one chunk at a time. When the connection breaks, the receiver's stream throws
 // and the sender's promise rejects, each when its own end detects the break.
-import { deferred } from '../../../src/lib/deferred.ts'
 import type { StateSnapshot } from '../../../src/node/ports.ts'
 import type { Term } from '../../../src/raft/index.ts'
 import type { Connection } from './connection.ts'
@@ -16,7 +15,7 @@ export class SnapshotStream {
   readonly #receiver: SimulatedTransport
   readonly #connection: Connection
   readonly #chunks: AsyncIterator<Uint8Array>
-  readonly #finished = deferred<void>()
+  readonly #finished = Promise.withResolvers<void>()
 
   constructor(sender: SimulatedTransport, connection: Connection, snapshot: StateSnapshot) {
     this.#sender = sender
@@ -60,7 +59,7 @@ export class SnapshotStream {
   }
 
   #ask(): Promise<Turn> {
-    const turn = deferred<Turn>()
+    const turn = Promise.withResolvers<Turn>()
     const questions = this.#connection.questions(this.#receiver)
     const lost = (): void => turn.resolve({ chunk: undefined, error: new Error('the connection broke within a state') })
     if (!this.#connection.isUpAt(this.#receiver)) lost()

@@ -4,7 +4,6 @@
 //
 // Reads do make LevelDB merge deletions, with every file between them. A large store therefore deletes no records
 // until a pass is due.
-import { deferred, type Deferred } from '../../../lib/deferred.ts'
 import type { Revision } from '../../../kv/types.ts'
 import { BackgroundThrottle } from '../../background-throttle.ts'
 import type { EngineRange } from '../disk/engine.ts'
@@ -30,7 +29,12 @@ type ReclaimerPhase =
   /** Until a pass is due. */
   | { readonly kind: 'surveying' }
   /** The pass waits for the deletions below a revision. `passBytes` is the size of its range when it became due. */
-  | { readonly kind: 'deleting'; readonly passBytes: number; readonly below: Revision; readonly done: Deferred<void> }
+  | {
+      readonly kind: 'deleting'
+      readonly passBytes: number
+      readonly below: Revision
+      readonly done: PromiseWithResolvers<void>
+    }
   | { readonly kind: 'compacting'; readonly passBytes: number }
 
 export interface ReclaimerOptions extends CompactorOptions {
@@ -158,7 +162,7 @@ export class SpaceReclaimer {
   async #awaitDeletions(passBytes: number): Promise<void> {
     const below = this.garbage.surveyedBelow
     if (this.#progress < below && !this.#throttle.isStopped) {
-      this.#phase = { kind: 'deleting', passBytes, below, done: deferred() }
+      this.#phase = { kind: 'deleting', passBytes, below, done: Promise.withResolvers() }
       this.#wakeRemover()
       await this.#phase.done.promise
     }
