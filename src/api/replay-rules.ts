@@ -1,5 +1,5 @@
-// The rules that changed up to CLUSTER_VERSION_MIN, each with the first cluster version that has it. No request is
-// served under older rules. They remain for old states, and for old log entries, which must be replayed with the
+// The rules that have changed, each with the first cluster version that has it. No request is served under the rules
+// before CLUSTER_VERSION_MIN. They remain for old states, and for old log entries, which must be replayed with the
 // results that their clients have already received.
 export const SINCE = {
   /** An operation appends to a value. */
@@ -51,4 +51,9 @@ export const SINCE = {
 
   /** Retained deletions have twice the space, of which a queue takes only a share. */
   deletionShares: 9,
+
+  /** A key with a long TTL has a timer on disk instead of a lease in memory. */
+  timers: 10,
+  /** The cursors of listings are signed. */
+  signedCursors: 10,
 } as const
