@@ -15,6 +15,8 @@ export interface KeyEntry {
   readonly lease: LeaseId
   /** Set by reads, but not in the results of writes. */
   readonly origin?: ChangeMetadata | undefined
+  /** The cluster time at which the key expires. Set by reads of the current state if the lease is stored on disk. */
+  readonly expiresAtMs?: number | undefined
 }
 
 export interface KeyPutResult {

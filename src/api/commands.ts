@@ -335,6 +335,12 @@ export interface ExpireCommand {
   readonly sessions: readonly SessionId[]
 }
 
+/** Deletes the keys of expired timers in one revision. The leader proposes it, and apply rechecks each expiry. */
+export interface ExpireTimersCommand {
+  readonly op: 'expire-timers'
+  readonly leases: readonly LeaseId[]
+}
+
 /**
  * Raises the cluster version for all later commands. The leader proposes it once every member supports that version.
  */
@@ -381,4 +387,4 @@ export type ClientCommand =
   | AuthCommand
   | CatalogCommand
 
-export type Command = ClientCommand | ExpireCommand | RaiseVersionCommand | BeginLifeCommand
+export type Command = ClientCommand | ExpireCommand | ExpireTimersCommand | RaiseVersionCommand | BeginLifeCommand

@@ -28,6 +28,8 @@ export const KV_LIMITS = {
   reservedKeyBytes: 4 * 1_048_576,
   /** A granted lease with at most this TTL belongs to the class `short`. */
   shortLeaseMsMax: 60_000,
+  /** From cluster version 10, a key with a longer TTL has a timer on disk instead of a lease in memory. */
+  memoryTtlMsMax: 10_000,
   /** Length of one lock's queue, including the holder. */
   lockQueueMax: 1_000,
   /** The sessions that can always be opened. Below cluster version 8, this is also the limit. */

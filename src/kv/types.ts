@@ -49,6 +49,29 @@ export interface KeyPointer {
    * remove such a tombstone.
    */
   readonly retained: RetainedVersions | undefined
+  /** Set if the key's lease was created as a timer, even while several keys share that lease. */
+  readonly timer: TimerNumber | undefined
+}
+
+/** Timers are numbered from 1 in the order of their creation. See tables/timer-rows.ts. */
+export type TimerNumber = number
+
+/** The lease of one key with a TTL, which is stored on disk. */
+export interface Timer {
+  readonly key: KeyString
+  readonly ttlMs: number
+  readonly expiresAtMs: number
+  /** The account that owns the lease, or ''. */
+  readonly account: string
+}
+
+export interface TimerTotals {
+  readonly lastNumber: TimerNumber
+  readonly count: number
+  /** The contribution of all timers to the digest. A node does not read their rows when it starts. */
+  readonly digest: Hash64
+  /** The cluster time of the latest restore, or 0. */
+  readonly restoredAtMs: number
 }
 
 /** A key's most recent values before the current one. See history/retained-versions.ts. */
@@ -166,7 +189,7 @@ export interface DeletionGroup {
 
 /**
  * The key of a row, with one code unit per byte. The first byte is the keyspace: leases (`l`), sessions and idempotency
- * keys (`s`), or locks and elections (`q`). The state store does not interpret the rest.
+ * keys (`s`), locks and elections (`q`), or timers (`t`). The state store interprets only the rows of timers.
  */
 export type RowKey = string
 
@@ -223,6 +246,8 @@ export interface KvState {
   countOf(counted: CountedRange): number
   /** The row as it was before this entry. Undefined unless the latest prefetch of rows included it. */
   row(key: RowKey): Uint8Array | undefined
+  /** The timer as it was before this entry. Throws unless the latest prefetch of timers included it. */
+  timer(number: TimerNumber): Timer | undefined
   /** Whether the entry has written so much that it must request a flush. */
   readonly isFull: boolean
   /** Allows the store to drop all prefetched keys and ranges. */
@@ -253,6 +278,8 @@ export interface ReadSet {
   /** Rows that existed before this entry. */
   readonly rows?: readonly RowKey[]
   readonly count?: CountedRange
+  /** These need not exist. */
+  readonly timers?: readonly TimerNumber[] | undefined
 }
 
 /**
@@ -318,6 +345,8 @@ export interface LeaseState {
   readonly keys: readonly KeyString[]
 }
 
+export type LeaseFilter = (lease: { readonly account: string; readonly isPrivate: boolean }) => boolean
+
 /** What a lease keeps alive. */
 export interface LeaseContents {
   readonly account: string
@@ -371,8 +400,11 @@ export interface CoordinationState {
   lease(id: LeaseId): LeaseState | undefined
   allLeases(): Iterable<LeaseContents>
   leaseContents(id: LeaseId): LeaseContents | undefined
-  /** Up to `max` leases with an id above `after`, ordered by id. `account` omits those of other accounts. */
-  leases(after?: LeaseId, max?: number, account?: string): readonly LeaseState[]
+  /** Up to `max` leases with an id above `after`, ordered by id. Timers are never included. */
+  leases(after?: LeaseId, max?: number, filter?: LeaseFilter): readonly LeaseState[]
+  /** The timer to read from the state store for this id. Undefined if the lease is in memory, or cannot exist. */
+  timerOf(id: LeaseId): TimerNumber | undefined
+  readonly timerTotals: TimerTotals
   /** `queue` lists the waiters, starting with the next holder. Those that were passed over come last. */
   lock(
     kind: LockKind,
@@ -409,7 +441,7 @@ export interface CoordinationState {
    */
   due(clusterTimeMs: number): ExpireCommand | undefined
   /** If the tables take more than `bytesMax` of memory and the command would enlarge them, names what fills them. */
-  excessOf(command: Command, bytesMax: number): string | undefined
+  excessOf(command: Command, bytesMax: number, clusterVersion: number): string | undefined
   /** Whether another session fits, if the tables may use `bytesMax` of memory. */
   hasMemoryForSession(bytesMax: number): boolean
   hasStoredResult(command: Command, clusterTimeMs: number): boolean

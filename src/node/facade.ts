@@ -40,6 +40,8 @@ export interface NodeReadOptions {
   readonly requester?: Requester | undefined
   /** Set for the first read of a transaction, to the number of conflicts that it has had on this key. */
   readonly conflicts?: number | undefined
+  /** The lease that an inspection looks up. It may have to be read from disk first. */
+  readonly lease?: LeaseId | undefined
 }
 
 /** Describes the state that served a read. */
@@ -119,6 +121,8 @@ export interface ListRequest {
   readonly matches?: ((key: KeyString) => boolean) | undefined
   /** A page that is slow to read may end early, with fewer than `limit` items or none. Streams ignore this. */
   readonly allowsPartialPage?: boolean | undefined
+  /** Entries with a timer get their `expiresAtMs`, which may need further disk reads. */
+  readonly hasExpiries?: boolean | undefined
   /** Allows `encoded` items, which hold entries in this format. */
   readonly format?: EntryFormat | undefined
   /**
@@ -305,6 +309,7 @@ export interface CoordinationView {
    * below, is the filter for a client's permissions, which only the request context can set.
    */
   leases(after: LeaseId, max: number, account?: string): readonly NodeLeaseSummary[]
+  /** The id must be the `lease` in the options of the inspection. */
   lease(id: LeaseId): NodeLeaseInfo | undefined
   lock(kind: LockKind, name: KeyString): LockQueue
   /**
@@ -537,9 +542,12 @@ export interface NodeFacade extends NodeOperations {
 /** The status and the administration of a node and its cluster. */
 export interface NodeOperations {
   nodeInfo(): NodeInfo
-  /** The estimated time until the lease expires, or undefined if it does not exist. */
-  leaseTtlMs(lease: LeaseId): number | undefined
-  /** Whether a key is attached to the lease. Call it when a write has completed, so that no entry is partly applied. */
+  /**
+   * The estimated time until the lease expires, or undefined if it does not exist. A lease that is stored on disk needs
+   * the `expiresAtMs` of its entry.
+   */
+  leaseTtlMs(lease: LeaseId, expiresAtMs?: number): number | undefined
+  /** Whether a key is attached to an existing lease. Call it when a write has completed, so that no entry is partly applied. */
   leaseHasKeys(lease: LeaseId): boolean
   /** Whether the transactions that read this key first take turns at this node. */
   isContended(key: KeyString): boolean

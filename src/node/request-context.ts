@@ -109,8 +109,8 @@ export class RequestContext implements facade.NodeWithValues {
   }
 
   /** No permission is checked, because the TTL is only reported along with a key that the client may read. */
-  leaseTtlMs(lease: LeaseId): number | undefined {
-    return this.#node.leaseTtlMs(lease)
+  leaseTtlMs(lease: LeaseId, expiresAtMs?: number): number | undefined {
+    return this.#node.leaseTtlMs(lease, expiresAtMs)
   }
 
   /** No permission is checked, because it is only reported to a client that has just renewed the lease. */
@@ -287,7 +287,7 @@ export class RequestContext implements facade.NodeWithValues {
     const respond: Done<facade.Freshness & { readonly found: T | undefined }> = (outcome) =>
       done(denial ?? (outcome as QuorateError | (facade.Freshness & { readonly found: T })))
     this.#read([], options, respond, (checked) =>
-      this.#services.inspect(this.#inTurn(options), checkedCallback, checked),
+      this.#services.inspect({ ...this.#inTurn(options), lease: options.lease }, checkedCallback, checked),
     )
   }
 
@@ -541,7 +541,7 @@ export class RequestContext implements facade.NodeWithValues {
   // ---------------------------------------------------------------------------------------------- admission and faults
 
   /** Adds the requester. This runs for every read, and an object spread is several times slower. */
-  #inTurn(options: Options): Required<Omit<Options, 'conflicts'>> {
+  #inTurn(options: Options): Required<Omit<Options, 'conflicts' | 'lease'>> {
     const { consistency, maxStaleMs, minRevision, honorsFloor = false, timeoutMs, isAbandoned } = options
     return { consistency, maxStaleMs, minRevision, honorsFloor, timeoutMs, isAbandoned, requester: this.#client }
   }

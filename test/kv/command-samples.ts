@@ -10,6 +10,7 @@ import {
   type DedupId,
 } from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
+import { timerId } from '../../src/kv/tables/timer-rows.ts'
 import { commandArbitraries, mixOf } from '../api/command-arbitraries.ts'
 
 export const KEYS = ['a', 'ab', 'b', 'c', '__proto__', '\xff'] as const
@@ -131,7 +132,8 @@ const CROWDED = {
   append: 1,
   'begin-life': 1,
 }
-const only = (all: object): object => Object.fromEntries(Object.entries(all).filter(([op]) => op in CROWDED))
+const only = (all: object, ops: object = CROWDED): object =>
+  Object.fromEntries(Object.entries(all).filter(([op]) => op in ops))
 
 /** Crowds one lock and one key, with TTLs that outlast the silence of a waiter. */
 export const crowdedCommand: fc.Arbitrary<Command> = mixOf(
@@ -154,6 +156,51 @@ export const crowdedCommand: fc.Arbitrary<Command> = mixOf(
     }),
   ),
   CROWDED,
+)
+
+const timerLease = fc.oneof(
+  { weight: 8, arbitrary: fc.integer({ min: 1, max: 8 }).map(timerId) },
+  { weight: 1, arbitrary: lease },
+)
+
+const TIMED = {
+  put: 20,
+  txn: 10,
+  'lease-keep-alive': 6,
+  'lease-revoke': 2,
+  'lease-grant': 1,
+  'lease-claim': 1,
+  'expire-timers': 2,
+  'delete-range': 1,
+  delete: 2,
+  add: 2,
+  append: 2,
+  lock: 1,
+  'begin-life': 1,
+  'session-open': 1,
+}
+
+/** Creates keys with TTLs on both sides of the limit for memory, and uses the ids of the first timers. */
+export const timedCommand: fc.Arbitrary<Command> = mixOf(
+  only(
+    commandArbitraries({
+      ...SAMPLES,
+      compares: fc.array(fc.record({ range, operator, target: fc.constant('lease'), operand: timerLease }), {
+        maxLength: 1,
+      }),
+      fence: fc.constant(undefined),
+      lease: timerLease,
+      leases: fc.array(timerLease, { maxLength: 4 }),
+      'lock.lease': timerLease,
+      newLease: fc.option(timerLease, { nil: undefined, freq: 3 }),
+      'put.lease': fc.option(timerLease, { nil: undefined, freq: 2 }),
+      'put.ttlMs': fc.constantFrom(undefined, undefined, 10_000, 10_001, 30_000),
+      'begin-life.token': fc.integer({ min: 1, max: 50 }),
+      ttlMs: fc.constant(20_000),
+    }),
+    TIMED,
+  ),
+  TIMED,
 )
 
 export const anyCommand: fc.Arbitrary<Command> = mixOf(table, {

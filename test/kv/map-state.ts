@@ -14,7 +14,11 @@ import type {
   RevisionId,
   RowKey,
   StateRow,
+  Timer,
+  TimerNumber,
 } from '../../src/kv/types.ts'
+import { readTimer, timerRow } from '../../src/kv/tables/timer-rows.ts'
+import { ByteReader } from '../../src/lib/bytes.ts'
 import { firstIndex } from '../../src/lib/first-index.ts'
 
 export class MapState implements KvState {
@@ -26,6 +30,7 @@ export class MapState implements KvState {
   readonly #fetchedRanges = new Map<RangeRead, KeyString[]>()
   #fetchedCount = new Map<CountedRange, number>()
   #fetchedRows = new Map<RowKey, Uint8Array>()
+  #fetchedTimers = new Set<TimerNumber>()
   /** The value before this entry of each row that it has written. */
   readonly #rowsBefore = new Map<RowKey, Uint8Array | undefined>()
   /** The keys written since the last flush. */
@@ -47,9 +52,21 @@ export class MapState implements KvState {
     for (const key of wanted.records) this.#fetchedRecords.add(key)
     if (wanted.count !== undefined)
       this.#fetchedCount = new Map([[wanted.count, this.#keysOf({ ...wanted.count, reverse: false }).length]])
+    if (wanted.timers !== undefined) this.#fetchedTimers = new Set(wanted.timers)
     if (wanted.rows === undefined) return
-    const before = (key: RowKey) => (this.#rowsBefore.has(key) ? this.#rowsBefore : this.#rows).get(key)
-    this.#fetchedRows = new Map(wanted.rows.map((key) => [key, present(before(key), 'a row of an earlier entry')]))
+    this.#fetchedRows = new Map(
+      wanted.rows.map((key) => [key, present(this.#before(key), 'a row of an earlier entry')]),
+    )
+  }
+
+  #before(key: RowKey): Uint8Array | undefined {
+    return (this.#rowsBefore.has(key) ? this.#rowsBefore : this.#rows).get(key)
+  }
+
+  timer(number: TimerNumber): Timer | undefined {
+    if (!this.#fetchedTimers.has(number)) throw new Error(`timer ${number} was not fetched`)
+    const row = this.#before(timerRow(number))
+    return row && readTimer(new ByteReader(row))
   }
 
   row(key: RowKey): Uint8Array | undefined {
@@ -69,6 +86,7 @@ export class MapState implements KvState {
     this.release()
     this.#unflushed.clear()
     this.#fetchedRows.clear()
+    this.#fetchedTimers.clear()
     this.#rowsBefore.clear()
   }
 
@@ -157,9 +175,9 @@ export class MapState implements KvState {
     return copy
   }
 
-  /** Returns the rows in reverse write order, because a restart may load them in any order. */
+  /** Returns the rows that a restart loads. They are in reverse write order, because any order must work. */
   rowsReversed(): Map<RowKey, Uint8Array> {
-    return new Map([...this.#rows].reverse())
+    return new Map([...this.#rows].filter(([key]) => !key.startsWith('t')).reverse())
   }
 
   #keysOf({ range, reverse, keysMax }: RangeRead): KeyString[] {

@@ -20,6 +20,8 @@ export interface ModelLease {
   readonly ttlMs: number
   readonly expiresAtMs: number
   readonly isPrivate: boolean
+  /** It is on disk while it has one key. */
+  readonly isTimer?: boolean
 }
 
 export interface ModelQueueEntry {

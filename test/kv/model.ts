@@ -9,6 +9,7 @@ import { encodeResult } from '../../src/api/codec/result-codec.ts'
 import { unreachable } from '../../src/lib/assert.ts'
 import { findIn, getIn, keysIn } from './model-reads.ts'
 import { privateLeaseId } from '../../src/kv/execution/key-commands.ts'
+import { timerId } from '../../src/kv/tables/timer-rows.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import {
   asText,
@@ -34,6 +35,8 @@ export class Model {
   #index = 0
   #nowMs = 0
   #privateLeases = 0
+  /** A rejected transaction uses up its numbers too. */
+  #lastTimer = 0
   #versionBeforeEntry = 1
   #isInTxn = false
   #subs = 0
@@ -49,6 +52,16 @@ export class Model {
 
   get live(): Entries {
     return this.state.live
+  }
+
+  /** The leases that are on disk. */
+  get timers(): ReadonlyMap<string, { key: string; ttlMs: number; expiresAtMs: number }> {
+    const timers = new Map<string, { key: string; ttlMs: number; expiresAtMs: number }>()
+    for (const [id, { isTimer, ttlMs, expiresAtMs }] of this.state.leases) {
+      const keys = isTimer === true ? [...this.live.values()].filter(({ lease }) => lease === id) : []
+      if (keys.length === 1) timers.set(id, { key: keys[0]!.key, ttlMs, expiresAtMs })
+    }
+    return timers
   }
 
   at(revision: number): Entries {
@@ -156,6 +169,7 @@ export class Model {
         throw new Error('permissions and stores are not in this model')
       case 'begin-life':
       case 'expire':
+      case 'expire-timers':
       case 'lease-claim':
       case 'lease-grant':
       case 'lease-keep-alive':
@@ -257,7 +271,12 @@ export class Model {
     const { key, value, contentType, ttlMs } = command
     let lease = command.lease ?? ''
     if (lease !== '' && !this.state.leases.has(lease)) throw new Rejection('lease-not-found')
-    if (ttlMs !== undefined) {
+    if (ttlMs !== undefined && this.#versionBeforeEntry >= 10 && ttlMs > KV_LIMITS.memoryTtlMsMax) {
+      do lease = timerId(++this.#lastTimer)
+      while (this.state.leases.has(lease))
+      const timer = { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: true, isTimer: true }
+      this.state.leases = new Map(this.state.leases).set(lease, timer)
+    } else if (ttlMs !== undefined) {
       lease = this.live.get(key)?.lease ?? ''
       const held = this.state.leases.get(lease)
       const isShared = [...this.live.values()].some((entry) => entry.lease === lease && entry.key !== key)
@@ -358,6 +377,8 @@ export class Model {
         return { kind: 'session-closed', revision }
       case 'expire':
         return this.#expire(command.leases, command.sessions)
+      case 'expire-timers':
+        return this.#expireTimers(command.leases)
       case 'lock':
       case 'proclaim':
       case 'unlock':
@@ -403,6 +424,7 @@ export class Model {
     for (const [id, { ttlMs }] of [...this.state.leases].sort(([a], [b]) => (a < b ? -1 : 1)))
       if ([...this.state.places, ...this.state.passedOver].some((place) => place.lease === id)) this.#end(id)
       else this.#setExpiry(id, this.#nowMs + ttlMs)
+    if (this.#versionBeforeEntry >= 10) this.#lastTimer = Math.max(this.#lastTimer, Math.floor(command.token / 8))
     history.leap(this.state, command)
     this.#retained[this.revision] = this.live
     return { kind: 'compacted', revision: this.revision }
@@ -412,7 +434,7 @@ export class Model {
     let count = 0
     for (const id of leases) {
       const lease = this.state.leases.get(id)
-      if (lease === undefined || lease.expiresAtMs > this.#nowMs) continue
+      if (lease === undefined || lease.expiresAtMs > this.#nowMs || this.timers.has(id)) continue
       this.#end(id)
       count++
     }
@@ -427,6 +449,13 @@ export class Model {
       count++
     }
     return { kind: 'expired', revision: this.revision, count }
+  }
+
+  #expireTimers(ids: readonly string[]): CommandResult {
+    const { timers } = this
+    const due = [...new Set(ids)].filter((id) => (timers.get(id)?.expiresAtMs ?? Infinity) <= this.#nowMs)
+    this.#inOneRevision(() => due.forEach((id) => this.#change(timers.get(id)!.key, undefined, id)))
+    return { kind: 'expired', revision: this.revision, count: due.length }
   }
 
   #queue(kind: LockKind, name: string): ModelQueueEntry[] {

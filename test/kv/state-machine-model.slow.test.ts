@@ -11,8 +11,20 @@ import { recordHash, rowHash } from '../../src/kv/digest.ts'
 import { decodeVersions } from '../../src/kv/history/retained-versions.ts'
 import { seekFromPointer, seekFromRecord, type SeekStep } from '../../src/kv/history/skip-list.ts'
 import { hashToHex, ZERO_HASH, type Hash64 } from '../../src/lib/hash.ts'
-import type { KvMeta } from '../../src/kv/types.ts'
-import { anyCommand, crowdedCommand, KEYS, LEASES, SESSIONS } from './command-samples.ts'
+import {
+  EXPIRY_PREFIX,
+  expiryOf,
+  expiryRow,
+  numberOfTimerRow,
+  readTimer,
+  timeOfExpiryRow,
+  TIMER_PREFIX,
+  timerId,
+  timerNumberOf,
+} from '../../src/kv/tables/timer-rows.ts'
+import { ByteReader } from '../../src/lib/bytes.ts'
+import type { KvMeta, Timer } from '../../src/kv/types.ts'
+import { anyCommand, crowdedCommand, KEYS, LEASES, SESSIONS, timedCommand } from './command-samples.ts'
 import { Model } from './model.ts'
 import { Replica } from './replica.ts'
 
@@ -56,16 +68,39 @@ const crowdedLog = fc
     }),
   )
 
-const log = fc.oneof(mixedLog, crowdedLog)
+/** Raises the version to 10 in the first entry, whose keys still get leases in memory. */
+const timedLog = fc
+  .array(
+    fc.record<Step>({
+      commands: fc.array(timedCommand, { minLength: 1, maxLength: 5 }),
+      elapsedMs: fc.constantFrom(0, 0, 1, 5_000, 10_000, 10_001),
+      due: fc.constantFrom('nowhere', 'first', 'last'),
+      isRestarting: fc.boolean(),
+    }),
+    { minLength: 8, maxLength: 16 },
+  )
+  .map(([first, ...rest]): Step[] => [
+    { ...first!, commands: [{ op: 'raise-version', version: 10 }, ...first!.commands] },
+    ...rest,
+  ])
+
+const log = fc.oneof(mixedLog, crowdedLog, timedLog)
 
 /** A replayed result is decoded from bytes, so the array type of its values must not matter. */
 const asDecoded = (result: CommandResult): CommandResult => decodeResult(encodeResult(result))
 
-/** The `expire` command that a leader would propose. */
+const expiryRowsOf = (replica: Replica): string[] =>
+  [...replica.state.rows().keys()].filter((row) => row.startsWith(EXPIRY_PREFIX))
+
+/** The commands that a leader would propose for what has expired. */
 function commandsOf({ commands, due }: Step, replica: Replica, nowMs: number): readonly Command[] {
-  const expire = due === 'nowhere' ? undefined : replica.coordination.due(nowMs)
-  if (expire === undefined) return commands
-  return due === 'first' ? [expire, ...commands] : [...commands, expire]
+  if (due === 'nowhere') return commands
+  const leases = expiryRowsOf(replica)
+    .filter((row) => timeOfExpiryRow(row) <= nowMs)
+    .map((row) => timerId(numberOfTimerRow(row)))
+  const timers = leases.length === 0 ? undefined : ({ op: 'expire-timers', leases } as const)
+  const expire = [replica.coordination.due(nowMs), timers].filter((command) => command !== undefined)
+  return due === 'first' ? [...expire, ...commands] : [...commands, ...expire]
 }
 
 /** Looks up a key at a revision through the skip list. */
@@ -100,9 +135,30 @@ function liveSum(replica: Replica): Hash64 {
   return sum
 }
 
+/** The rows of timers match the model, their index, their totals and the pointers of their keys. */
+function expectTimers(replica: Replica, model: Model): void {
+  const { timerTotals } = replica.coordination
+  const rows = [...replica.state.rows()].filter(([row]) => row.startsWith('t'))
+  const timers = rows
+    .filter(([row]) => row.startsWith(TIMER_PREFIX))
+    .map(([row, value]) => ({ number: numberOfTimerRow(row), timer: readTimer(new ByteReader(value)) }))
+  const shown = ({ key, ttlMs }: Timer, expiresAtMs: number) => ({ key, ttlMs, expiresAtMs })
+  expect(
+    new Map(timers.map(({ number, timer }) => [timerId(number), shown(timer, expiryOf(timer, timerTotals))])),
+  ).toEqual(model.timers)
+  expect(expiryRowsOf(replica)).toEqual(timers.map(({ number, timer }) => expiryRow(timer.expiresAtMs, number)).sort())
+  expect(timerTotals.count).toBe(timers.length)
+  expect(timerTotals.digest).toEqual(rows.reduce((sum, [row, value]) => addHash(sum, rowHash(row, value)), ZERO_HASH))
+  for (const { key, lease } of model.live.values())
+    expect(replica.state.peek(key)!.timer).toBe(model.state.leases.get(lease)?.isTimer && timerNumberOf(lease))
+}
+
 function expectSide(replica: Replica, model: Model): void {
   const { coordination } = replica.machine
-  const { leases, places, passedOver, sessions, live } = model.state
+  const { places, passedOver, sessions, live } = model.state
+  const { timers } = model
+  const leases = new Map([...model.state.leases].filter(([id]) => !timers.has(id)))
+  expectTimers(replica, model)
   expect(coordination.leases()).toEqual(
     [...leases]
       .map(([lease, { ttlMs, expiresAtMs }]) => {
@@ -183,7 +239,7 @@ describe('a random log', () => {
         }
         for (const key of KEYS) expectPast(replica, model, key)
       }),
-      { numRuns: 400 },
+      { numRuns: 600 },
     )
   })
 

@@ -12,6 +12,10 @@ export class AccessedKeys {
     this.#keys.add(key)
   }
 
+  addRange(range: KeyRange): void {
+    this.#ranges.push(range)
+  }
+
   add(command: Command): void {
     if ('key' in command) return void this.#keys.add(command.key)
     visit(

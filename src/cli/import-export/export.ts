@@ -1,6 +1,6 @@
 // `quorate export`: writes a range at one revision as JSON lines, in the format of `GET /v1/kv`. A trailer line marks
 // the export as complete.
-import type { Client } from '../../client/index.ts'
+import type { Entry } from '../../client/index.ts'
 import { FileSystemError } from '../../storage/errors.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { TRANSFER_TIMEOUT_MS, type KeyOptions, type RangeCommandOptions } from '../shared/data-options.ts'
@@ -10,14 +10,17 @@ import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { boundsOf, runCommand, type CommandContext } from '../shared/run-command.ts'
 import { STOP_SIGNALS, type StopSignal } from '../shared/signals.ts'
+import { RemainingTtls } from './remaining-ttls.ts'
 
 export interface ExportOptions extends KeyOptions, RangeCommandOptions {
   readonly revision?: number
   readonly output?: string
 }
 
-/** Output is buffered and written in chunks of about this many characters. */
-const CHUNK_LENGTH = 65_536
+/** Output is buffered and written in chunks of about this size. */
+const CHUNK_BYTES = 65_536
+/** The size of a line, excluding its key and value. */
+const ENTRY_BYTES = 128
 
 export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =>
   runCommand(
@@ -73,23 +76,27 @@ async function exportTo(
       () => {},
     )
   const scan = client.scan(range)
-  const leases = new Leases(client, range.timeoutMs)
-  let text = ''
+  const ttls = new RemainingTtls(client, { timeoutMs: range.timeoutMs, signal })
+  let chunk: Entry[] = []
+  let chunkBytes = 0
   let count = 0
+  const takeChunk = async (): Promise<string> => {
+    const entries = chunk
+    chunk = []
+    chunkBytes = 0
+    return await linesOf(entries, ttls)
+  }
+  let rest: string
   try {
     for await (const entry of scan) {
-      const { lease, ttlMs } = entry
-      // An import needs the TTL, but entries do not include it when they are read at a past revision or after a
-      // reconnect.
-      const isTimed = lease === undefined || ttlMs !== undefined
-      const line = isTimed ? entryJson(entry) : { ...entryJson(entry), ttlMs: await leases.remainingMs(lease) }
-      text += `${JSON.stringify(line)}\n`
+      chunk.push(entry)
+      chunkBytes += ENTRY_BYTES + entry.key.length + entry.value.length
       count++
-      if (text.length < CHUNK_LENGTH) continue
-      await take(text)
-      text = ''
+      if (chunkBytes < CHUNK_BYTES) continue
+      await take(await takeChunk())
       progress?.update(count)
     }
+    rest = await takeChunk()
   } catch (error) {
     if (!signal.aborted) throw error
     const code = exitCodeOfSignal(signal.reason as StopSignal)
@@ -98,25 +105,16 @@ async function exportTo(
     await progress?.end()
   }
   const end = { count, revision: scan.revision! }
-  await take(`${text}${JSON.stringify({ end: true, ...end })}\n`)
+  await take(`${rest}${JSON.stringify({ end: true, ...end })}\n`)
   return end
 }
 
-/** The remaining TTL of each lease, fetched once on first use. */
-class Leases {
-  readonly #client: Client
-  readonly #timeoutMs: number
-  #remainingMs: Promise<ReadonlyMap<string, number>> | undefined
-
-  constructor(client: Client, timeoutMs: number) {
-    this.#client = client
-    this.#timeoutMs = timeoutMs
-  }
-
-  async remainingMs(lease: string): Promise<number | undefined> {
-    this.#remainingMs ??= this.#client
-      .leases({ timeoutMs: this.#timeoutMs })
-      .then((leases) => new Map(leases.map(({ id, remainingMs }) => [id, remainingMs])))
-    return (await this.#remainingMs).get(lease)
-  }
+/** An import needs the TTL, but entries do not include it when they are read at a past revision or after a reconnect. */
+async function linesOf(entries: readonly Entry[], ttls: RemainingTtls): Promise<string> {
+  const lacking = entries.filter(({ lease, ttlMs }) => lease !== undefined && ttlMs === undefined)
+  const found = new Map(await Promise.all(lacking.map(async (entry) => [entry, await ttls.of(entry)] as const)))
+  let text = ''
+  for (const entry of entries)
+    text += `${JSON.stringify(found.has(entry) ? { ...entryJson(entry), ttlMs: found.get(entry) } : entryJson(entry))}\n`
+  return text
 }

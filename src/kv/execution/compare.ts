@@ -28,7 +28,7 @@ export function holdsFor(compare: Compare, found: FoundKey, commands: KeyCommand
     case 'value':
       return isOrdered(Buffer.compare(reads.contentOf(found).value, compare.operand), operator)
     case 'lease':
-      return isOrdered(order(commands.leaseOf(key), compare.operand), operator)
+      return isOrdered(order(commands.leaseOf(key, current), compare.operand), operator)
     case 'createRevision':
     case 'modRevision':
     case 'version':

@@ -8,6 +8,7 @@ import { KV_LIMITS } from '../limits.ts'
 import { CoordinationTables } from '../tables/coordination-tables.ts'
 import type { KvMeta, KvState } from '../types.ts'
 import { CommandAuthorizer } from './command-authorizer.ts'
+import { EntryTimers } from './entry-timers.ts'
 import { KeyCommands } from './key-commands.ts'
 import { KeyWriter } from './key-writer.ts'
 import { TxnPlan } from './txn-plan.ts'
@@ -43,7 +44,8 @@ class SnapshotCommands extends KeyCommands {
     const { index, clusterTimeMs, clusterVersion } = meta
     const context = { index, clusterTimeMs, clusterVersion, currentVersion: clusterVersion }
     const authorizer = new CommandAuthorizer(NO_TABLES.auth, clusterVersion)
-    super(new KeyWriter(meta, state), NO_TABLES.leaseTable, context, authorizer)
+    const timers = new EntryTimers(NO_TABLES, state)
+    super(new KeyWriter(meta, state, timers), NO_TABLES.leaseTable, timers, context, authorizer)
     this.#state = state
   }
 

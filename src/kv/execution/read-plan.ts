@@ -1,7 +1,7 @@
 // Determines what commands will read, so that the state store can prefetch it. Commands with known keys share one
 // prefetch. An exclusive command is one whose keys depend on the state, or which may run for a long time. It is planned
 // only after all earlier commands have run.
-import type { Command } from '../../api/commands.ts'
+import type { Command, TxnOperation } from '../../api/commands.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
 import { isExclusive, visitKeys } from '../../api/operations/table.ts'
 import type { KeyVisitor, KeyAccess } from '../../api/operations/types.ts'
@@ -9,12 +9,14 @@ import { AssertionError } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { UNIT_BYTES } from '../history/retained-versions.ts'
-import type { CountedRange, KeyPointer, KvState, ReadSet, RowKey } from '../types.ts'
+import { timerNumberOf } from '../tables/timer-rows.ts'
+import type { CountedRange, KeyPointer, KvState, ReadSet, RowKey, TimerNumber } from '../types.ts'
 import type { Steps } from './slices.ts'
 
 /** Limits on the records that one step prefetches. The last command of the step may exceed the size. */
 const RECORDS_PER_STEP_MAX = 64
 const RECORD_BYTES_PER_STEP_MAX = 4 * 1_048_576
+const TIMERS_PER_STEP_MAX = 1_000
 
 /**
  * The assumed size of a record whose pointer has no size (before cluster version 5). With this size, at most 16 such
@@ -32,6 +34,7 @@ export function recordBytesOf(pointer: KeyPointer | undefined): number {
 export class SharedReads implements KeyVisitor {
   readonly #pointers: KeyString[] = []
   readonly #records = new Set<KeyString>()
+  #timers: TimerNumber[] | undefined
   readonly #state: KvState | undefined
   #recordBytes = 0
 
@@ -41,6 +44,7 @@ export class SharedReads implements KeyVisitor {
   }
 
   get isFull(): boolean {
+    if (this.#timers?.length === TIMERS_PER_STEP_MAX) return true
     return this.#records.size >= RECORDS_PER_STEP_MAX || this.#recordBytes >= RECORD_BYTES_PER_STEP_MAX
   }
 
@@ -51,6 +55,8 @@ export class SharedReads implements KeyVisitor {
 
   add(command: Command): void {
     visitKeys(command, this)
+    const timer = timerNamedBy(command)
+    if (timer !== undefined) (this.#timers ??= []).push(timer)
   }
 
   key(key: KeyString, { needsValues }: KeyAccess): void {
@@ -74,11 +80,33 @@ export class SharedReads implements KeyVisitor {
 
   /** `pointers` lists a key once for every command that accesses it. */
   readSet(): ReadSet {
-    return { pointers: this.#pointers, records: [...this.#records], ranges: [] }
+    return { pointers: this.#pointers, records: [...this.#records], ranges: [], timers: this.#timers }
   }
 }
 
 export const readsOfRows = (rows: readonly RowKey[]): ReadSet => ({ pointers: [], records: [], ranges: [], rows })
+
+export const readsOfTimers = (timers: readonly TimerNumber[]): ReadSet => ({
+  pointers: [],
+  records: [],
+  ranges: [],
+  timers,
+})
+
+/** The timer that the lease id in the command would belong to, if any. */
+export function timerNamedBy(command: Command | TxnOperation): TimerNumber | undefined {
+  const id = command.op === 'revise' ? command.newLease : 'lease' in command ? command.lease : undefined
+  return id === undefined ? undefined : timerNumberOf(id)
+}
+
+/** The same for an exclusive command. For a transaction, it covers both branches at every depth. */
+export function timersNamedBy(command: Command | TxnOperation, timers: TimerNumber[] = []): readonly TimerNumber[] {
+  const timer = timerNamedBy(command)
+  if (timer !== undefined) timers.push(timer)
+  if (command.op === 'txn')
+    for (const branch of [command.success, command.failure]) for (const inner of branch) timersNamedBy(inner, timers)
+  return timers
+}
 
 /** Counts the keys of a range without reading their names. */
 export function* countKeys(state: KvState, count: CountedRange): Steps<number> {

@@ -33,6 +33,11 @@ export class RowWriter {
     return this.#delta.value
   }
 
+  /** Adds the effect of the rows that another writer has written in this entry. */
+  include({ delta }: RowWriter): void {
+    this.#delta.add(delta)
+  }
+
   /** Returns undefined if the row must be prefetched. */
   read(key: RowKey): Uint8Array | undefined {
     return this.#kept?.get(key) ?? this.#state.row(key)
@@ -67,7 +72,7 @@ export class RowWriter {
 /** Converts an id to 8 big-endian bytes, one per code unit, so that row keys sort like the ids and numbers in them. */
 const idUnits = (id: string): string => wordUnits(hexWord(id, 0)) + wordUnits(hexWord(id, 8))
 const unitsId = (units: string): string => Buffer.from(units, 'latin1').toString('hex')
-const numberUnits = (value: number): string => wordUnits(Math.floor(value / 2 ** 32)) + wordUnits(value)
+export const numberUnits = (value: number): string => wordUnits(Math.floor(value / 2 ** 32)) + wordUnits(value)
 const wordUnits = (word: number): string =>
   String.fromCharCode((word >>> 24) & 0xff, (word >>> 16) & 0xff, (word >>> 8) & 0xff, word & 0xff)
 
@@ -109,6 +114,7 @@ const AUTH_KINDS = Object.keys(AUTH_PREFIX) as AuthKind[]
 export const authRow = (kind: AuthKind, name: string): RowKey => AUTH_PREFIX[kind] + name
 
 export const CATALOG_ROW: RowKey = 'sC'
+export const TIMER_TOTALS_ROW: RowKey = 'sE'
 
 /** The parts of a row's key. */
 export type ParsedRow =
@@ -119,6 +125,7 @@ export type ParsedRow =
   | { readonly kind: 'idempotency'; readonly key: string }
   | { readonly kind: 'purge'; readonly key: KeyString }
   | { readonly kind: 'catalog' }
+  | { readonly kind: 'timer-totals' }
   | { readonly kind: 'auth'; readonly what: AuthKind; readonly name: string }
   | { readonly kind: 'contender'; readonly lock: LockKind; readonly name: KeyString; readonly token: number }
 
@@ -141,6 +148,8 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
       return { kind: 'purge', key: row.slice(2) }
     case CATALOG_ROW:
       return { kind: 'catalog' }
+    case TIMER_TOTALS_ROW:
+      return { kind: 'timer-totals' }
     case 'ql':
     case 'qe': {
       const name = row.slice(4, -ID_UNITS)

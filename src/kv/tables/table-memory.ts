@@ -10,6 +10,7 @@ import { classOf, type LeaseClass } from './lease-quota.ts'
 import type { LeaseTable } from './lease-table.ts'
 import type { LockTable } from './lock-table.ts'
 import type { SessionTable } from './session-table.ts'
+import { isTimerTtl } from './timer-rows.ts'
 
 interface CountedTables {
   readonly leaseTable: LeaseTable
@@ -31,13 +32,18 @@ export function hasMemoryForSession(tables: CountedTables, bytesMax: number): bo
 }
 
 /** Returns what the tables have too many of, if the command would add to it. */
-export function excessOf(tables: CountedTables, command: Command, bytesMax: number): string | undefined {
+export function excessOf(
+  tables: CountedTables,
+  command: Command,
+  bytesMax: number,
+  clusterVersion: number,
+): string | undefined {
   const { leaseTable, locks, sessions } = tables
   if (memoryOf(tables) < bytesMax) return undefined
   const reserveBytes = bytesMax * RESERVE_SHARE
   if (sessions.pageMemoryBytes >= reserveBytes && growsSession(tables, command))
     return 'unacknowledged writes of sessions'
-  for (const grown of classesGrownBy(tables, command)) {
+  for (const grown of classesGrownBy(tables, command, clusterVersion)) {
     const isQueued = grown === 'lock' || grown === 'election'
     if (leaseTable.memoryBytes(grown) + (isQueued ? locks.memoryBytes : 0) >= reserveBytes)
       return isQueued ? 'locks and elections' : 'leases and keys with a lease or a TTL'
@@ -52,10 +58,14 @@ function growsSession({ sessions }: CountedTables, command: Command): boolean {
   return dedup.acknowledgedBelow <= (sessions.get(dedup.session)?.acknowledgedBelow ?? -1)
 }
 
-function classesGrownBy(tables: CountedTables, command: Command | TxnOperation): readonly LeaseClass[] {
+function classesGrownBy(
+  tables: CountedTables,
+  command: Command | TxnOperation,
+  clusterVersion: number,
+): readonly LeaseClass[] {
   const { leaseTable } = tables
   if (command.op === 'txn')
-    return [...command.success, ...command.failure].flatMap((one) => classesGrownBy(tables, one))
+    return [...command.success, ...command.failure].flatMap((one) => classesGrownBy(tables, one, clusterVersion))
   if (command.op === 'lock') return [command.kind]
   if (command.op === 'lease-grant') return [classOf({ isPrivate: false, ttlMs: command.ttlMs })]
   if (command.op === 'proclaim') {
@@ -64,7 +74,8 @@ function classesGrownBy(tables: CountedTables, command: Command | TxnOperation):
   }
   if (command.op !== 'put' && command.op !== 'revise') return []
   const current = leaseTable.get(leaseTable.leaseOf(command.key))
-  if (command.op === 'put' && command.ttlMs !== undefined) return current?.isPrivate === true ? [] : ['ttl']
+  if (command.op === 'put' && command.ttlMs !== undefined)
+    return current?.isPrivate === true || isTimerTtl(command.ttlMs, clusterVersion) ? [] : ['ttl']
   const lease = leaseTable.get((command.op === 'put' ? command.lease : command.newLease) ?? '')
   return lease === undefined || current !== undefined ? [] : [lease.leaseClass]
 }

@@ -27,12 +27,13 @@ import { Reserve } from '../admission/reserve.ts'
 import { LIMITS } from '../limits.ts'
 import { holdMs } from '../writes/pending-write.ts'
 import type { Clock, LatestRecord } from '../ports.ts'
+import { addExpiries, type TimerPort } from './timers.ts'
 import { noLeader, notReady, shuttingDown, stateUnreadable } from '../errors.ts'
 
 export type ReadCallback = (outcome: NodeReadResult | QuorateError, timing?: RequestTiming) => void
 
 /** The read path's dependencies on the rest of the node. */
-export interface ReadPort {
+export interface ReadPort extends TimerPort {
   /** Requests a read index under this id. Returns false if there is no leader to ask. */
   requestReadIndex(id: ReadId): boolean
   /** Schedules `flush` for the end of this turn. */
@@ -432,7 +433,10 @@ export class Reads {
       } else {
         this.#noteValueSize(found?.value?.length ?? 0)
         const latest = Math.max(revision, found?.at.revision ?? 0)
-        this.#resolve(read, { entry: toEntry(found), revision: latest, stalenessMs })
+        const entry = toEntry(found)
+        const result = { entry, revision: latest, stalenessMs }
+        if (entry === undefined || entry.lease === '') this.#resolve(read, result)
+        else addExpiries(this.#port, [entry], (error) => this.#resolve(read, error ?? result))
       }
       ticket?.release()
     })
@@ -483,7 +487,17 @@ function freshnessProbe(askedAtMs: number, note: (askedAtMs: number) => void): P
 export function toEntry(record: LatestRecord): KeyEntry | undefined {
   if (record?.value === undefined) return undefined
   const { key, value, contentType, createRevision, version, lease, origin } = record
-  return { key, value, contentType, createRevision, modRevision: record.at.revision, version, lease, origin }
+  return {
+    key,
+    value,
+    contentType,
+    createRevision,
+    modRevision: record.at.revision,
+    version,
+    lease,
+    origin,
+    expiresAtMs: undefined,
+  }
 }
 
 function timedOut(read: PendingRead, isFuture = false): QuorateError {

@@ -71,6 +71,7 @@ export class SnapshotState implements KvState {
   }
 
   readonly row = forbidden
+  readonly timer = forbidden
   readonly put = forbidden
   readonly putRow = forbidden
 }

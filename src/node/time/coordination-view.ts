@@ -1,8 +1,10 @@
 // Presents leases and locks to callers. The remaining time of a lease is an estimate, from which clients also judge
 // whether a waiter is silent. Log entries alone decide what expires.
 import type { ClientCommand, LeaseId } from '../../api/commands.ts'
+import { SINCE } from '../../api/replay-rules.ts'
 import type { CoordinationState } from '../../kv/index.ts'
-import type { HeldLockState, LiveQueueEntry } from '../../kv/types.ts'
+import { expiryOf } from '../../kv/tables/timer-rows.ts'
+import type { HeldLockState, LeaseFilter, LiveQueueEntry, Timer } from '../../kv/types.ts'
 import type { AbandonedLock, NodeLeaseInfo, NodeLeaseSummary, CoordinationView, LockSummary } from '../facade.ts'
 import { possibleChains } from './lock-chains.ts'
 import type { LockTimes } from './lock-times.ts'
@@ -28,18 +30,53 @@ const infoOf = ({ lease, account, ttlMs, expiresAtMs, keys }: Lease, timeMs: num
   keys,
 })
 
+const leaseOfTimer = (lease: LeaseId, timer: Timer, { timerTotals }: CoordinationState): Lease => ({
+  lease,
+  account: timer.account,
+  ttlMs: timer.ttlMs,
+  expiresAtMs: expiryOf(timer, timerTotals),
+  keyCount: 1,
+  keys: [timer.key],
+})
+
 const remaining = (expiresAtMs: number, timeMs: number): number => Math.max(0, expiresAtMs - timeMs)
 
-export function remainingOf(coordination: CoordinationState, lease: LeaseId, timeMs: number): number | undefined {
-  const found = coordination.lease(lease)
-  return found && remaining(found.expiresAtMs, timeMs)
+export function remainingOf(
+  coordination: CoordinationState,
+  lease: LeaseId,
+  timeMs: number,
+  expiresAtMs = coordination.lease(lease)?.expiresAtMs,
+): number | undefined {
+  return expiresAtMs === undefined ? undefined : remaining(expiresAtMs, timeMs)
 }
 
-export function coordinationView(coordination: CoordinationState, timeMs: number, times: LockTimes): CoordinationView {
+export interface InspectedState {
+  readonly coordination: CoordinationState
+  readonly clusterVersion: number
+  readonly timeMs: number
+  readonly times: LockTimes
+  /** The timer that was read for this inspection. */
+  readonly timer: Timer | undefined
+}
+
+export function coordinationView({
+  coordination,
+  clusterVersion,
+  timeMs,
+  times,
+  timer,
+}: InspectedState): CoordinationView {
+  // The leases of short TTLs are omitted along with the timers, so that a listing does not depend on the TTL.
+  const listsTtls = clusterVersion < SINCE.timers
+  const isListed =
+    (account: string | undefined): LeaseFilter =>
+    (lease) =>
+      (listsTtls || !lease.isPrivate) && (account === undefined || lease.account === account || lease.account === '')
   return {
-    leases: (after, max, account) => coordination.leases(after, max, account).map((lease) => summaryOf(lease, timeMs)),
+    leases: (after, max, account) =>
+      coordination.leases(after, max, isListed(account)).map((lease) => summaryOf(lease, timeMs)),
     lease: (id) => {
-      const lease = coordination.lease(id)
+      const lease = coordination.lease(id) ?? (timer && leaseOfTimer(id, timer, coordination))
       return lease && infoOf(lease, timeMs)
     },
     lock: (kind, name) => coordination.lock(kind, name),

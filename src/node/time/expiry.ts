@@ -6,7 +6,7 @@
 import type { ExpireCommand } from '../../api/commands.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import type { LogIndex } from '../../raft/index.ts'
-import type { ForwardResponse } from '../ports.ts'
+import type { ForwardResponse, StateStore } from '../ports.ts'
 import type { Proposer } from '../writes/proposer.ts'
 
 export interface ExpiryPort {
@@ -14,6 +14,7 @@ export interface ExpiryPort {
   readonly isTransferring: boolean
   readonly appliedIndex: LogIndex
   readonly coordination: CoordinationState
+  readonly store: StateStore
   /** Current cluster time, as counted by this leader. */
   readonly clusterTimeMs: number
   /** Cluster time of the last applied entry. */
@@ -31,10 +32,14 @@ export const STAMP_EVERY_MS = 5_000
  */
 const FIRST_STAMP_MS = 100
 
-/** The next cluster time that the log must reach, for a lease, a session or a token. */
-export function nextDeadlineMs({ nextExpiryMs, auth }: CoordinationState, appliedTimeMs: number): number | undefined {
-  const tokenMs = auth.nextExpiryAfter(appliedTimeMs)
-  return tokenMs === undefined ? nextExpiryMs : Math.min(tokenMs, nextExpiryMs ?? Infinity)
+/** The next cluster time that the log must reach, for a lease, a timer, a session or a token. */
+export function nextDeadlineMs(coordination: CoordinationState, { meta, timers }: StateStore): number | undefined {
+  const nextMs = Math.min(
+    coordination.nextExpiryMs ?? Infinity,
+    coordination.timerTotals.count === 0 ? Infinity : timers.nextExpiryMs,
+    coordination.auth.nextExpiryAfter(meta.clusterTimeMs) ?? Infinity,
+  )
+  return nextMs === Infinity ? undefined : nextMs
 }
 
 export class Expiry {
@@ -70,7 +75,7 @@ export class Expiry {
     if (this.#proposed === 'asked') return
     if (this.#proposed !== undefined && this.#proposed > appliedIndex) return
     this.#proposed = undefined
-    const nextExpiryMs = nextDeadlineMs(coordination, appliedTimeMs)
+    const nextExpiryMs = nextDeadlineMs(coordination, this.#port.store)
     const intervalMs = isTimeSaved ? Infinity : STAMP_EVERY_MS
     const stampFromMs = this.#isStampUrgent ? FIRST_STAMP_MS : intervalMs
     this.#isStampUrgent = false

@@ -2,11 +2,12 @@
 // invalidates a fence, and deletes a lease with its keys.
 import type { ClientCommand, LeaseId, TxnOperation } from '../../api/commands.ts'
 import { AccessedKeys } from '../../api/operations/accessed-keys.ts'
+import { ALL_KEYS } from '../../api/ranges.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { QueuedWrite, WriteState } from './pending-write.ts'
 
-export type LeasesAndLocks = Pick<CoordinationState, 'lease' | 'lock'>
+export type LeasesAndLocks = Pick<CoordinationState, 'lease' | 'lock' | 'timerOf'>
 
 /** The lease that the command may end. */
 export function releasedLease(command: ClientCommand, tables: LeasesAndLocks): LeaseId | undefined {
@@ -29,6 +30,8 @@ export function writesBefore(
   const keys = new AccessedKeys()
   if (lease !== undefined) {
     for (const key of tables.lease(lease)?.keys ?? []) keys.addKey(key)
+    // The key of a timer is on disk, so it could be any.
+    if (tables.timerOf(lease) !== undefined) keys.addRange(ALL_KEYS)
     for (const { command } of others) visitAttached(command, lease, keys)
   }
   const isReleased = (name: KeyString): boolean =>

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import type { LeaseId } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
-import type { CoordinationView, Freshness, NodeLeaseSummary } from '../../node/facade.ts'
+import type { CoordinationView, Freshness, NodeLeaseInfo, NodeLeaseSummary } from '../../node/facade.ts'
 import { linearizable, write, type RpcContext } from './context.ts'
 import type { LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest } from './messages.ts'
 import { ZERO_ID, type Decoded } from './schema.ts'
@@ -51,15 +51,23 @@ export async function revoke(context: RpcContext, { ID: lease }: LeaseRequest) {
   return { header: context.store.header(revision) }
 }
 
-const inspect = <T>(context: RpcContext, look: (facts: CoordinationView) => T): Promise<Freshness & { found: T }> =>
-  callNode((done) => context.values.inspect(linearizable(context), look, done))
+const inspect = <T>(
+  context: RpcContext,
+  look: (facts: CoordinationView) => T,
+  lease?: LeaseId,
+): Promise<Freshness & { found: T }> =>
+  callNode((done) => context.values.inspect({ ...linearizable(context), lease }, look, done))
+
+export const leaseExists = async (context: RpcContext, id: LeaseId): Promise<boolean> =>
+  (await inspect(context, (facts) => facts.lease(id) !== undefined, id)).found
 
 /** For a lease that does not exist, the response has a TTL of -1 and is not an error. */
 export async function timeToLive(context: RpcContext, { ID: id, keys }: Decoded<typeof LeaseTimeToLiveRequest>) {
-  const { found, revision } = await inspect(context, (facts) => {
+  const look = (facts: CoordinationView): NodeLeaseInfo | undefined => {
     const lease = facts.lease(id)
     return lease && { ...lease, keys: keys ? [...lease.keys] : [] }
-  })
+  }
+  const { found, revision } = await inspect(context, look, id)
   const header = context.store.header(revision)
   if (found === undefined) return { header, ID: id, TTL: -1 }
   return {

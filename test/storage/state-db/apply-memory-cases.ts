@@ -2,6 +2,7 @@
 import { expect } from 'vitest'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../../src/api/ranges.ts'
+import { timerId } from '../../../src/kv/tables/timer-rows.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { deletion, put } from '../../kv/replica.ts'
 import { heldBytes } from '../../support/memory.ts'
@@ -111,6 +112,12 @@ export const CASES = {
     (state.clusterTimeMs = 10),
     [[{ op: 'expire', leases: [idOf(3)], sessions: [] }]]
   ),
+  'expire-timers': async (state) => {
+    await state.apply([{ op: 'raise-version', version: 10 }])
+    await putNames(state, 'timed', { ttlMs: 20_000 })
+    state.clusterTimeMs += 20_000
+    return [[{ op: 'expire-timers', leases: times(NAMES, (nth) => timerId(nth + 1)) }]]
+  },
   'session-close': async (state) => {
     await state.apply(times(4, (id) => ({ op: 'session-open', session: idOf(id + 1), ttlMs: 1e6 })))
     await state.apply([put('secret', 'old')])

@@ -219,7 +219,7 @@ function changeOf(
   }
 }
 
-const WITHOUT_VERSIONS = { sinceS: undefined, weight: undefined, retained: undefined }
+const WITHOUT_VERSIONS = { sinceS: undefined, weight: undefined, retained: undefined, timer: undefined }
 
 /** Storage for states that can be reopened after a crash. */
 export interface StateFixture {

@@ -1,5 +1,6 @@
 // Shared handler for reading leases, locks and elections. These routes accept the same consistency parameters as key
 // reads.
+import type { LeaseId } from '../../../api/commands.ts'
 import type { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { CoordinationView } from '../../../node/facade.ts'
@@ -21,8 +22,12 @@ export const PAGED_READ = {
 export const pageSizeOf = (query: QueryParameters): number =>
   query.has('limit') ? limitOf(query, WIRE_LIMITS.pageEntriesMax) : Infinity
 
-export function inspect({ responder, request, reply, query }: EndpointCall, inspection: Inspection): void {
-  responder.valuesFor(reply).inspect(readOptions(query), inspection, (outcome) => {
+export function inspect(
+  { responder, request, reply, query }: EndpointCall,
+  inspection: Inspection,
+  lease?: LeaseId,
+): void {
+  responder.valuesFor(reply).inspect({ ...readOptions(query), lease }, inspection, (outcome) => {
     responder.guarded(request, reply, () => {
       if (isQuorateError(outcome)) throw outcome
       const { found, revision, stalenessMs } = outcome

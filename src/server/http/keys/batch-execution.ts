@@ -167,7 +167,7 @@ class PendingBatch {
     if (entry === undefined) return this.#settle(at, { kind: 'read', revision, stalenessMs, entry, ttlMs: undefined })
     if (!this.hasRoomFor(outcome)) return this.leaveOut(at)
     this.#readBytes += entry.value.length
-    const ttlMs = entry.lease === '' ? undefined : this.#node.leaseTtlMs(entry.lease)
+    const ttlMs = entry.lease === '' ? undefined : this.#node.leaseTtlMs(entry.lease, entry.expiresAtMs)
     this.#settle(at, { kind: 'read', revision, stalenessMs, entry, ttlMs })
   }
 

@@ -125,7 +125,7 @@ function pushMetadata(responder: Responder, headers: FlatHeaders, entry: KeyEntr
   }
   if (entry.lease === '') return
   headers.push('Quorate-Lease', entry.lease)
-  const ttlMs = isNow ? responder.node.leaseTtlMs(entry.lease) : undefined
+  const ttlMs = isNow ? responder.node.leaseTtlMs(entry.lease, entry.expiresAtMs) : undefined
   if (ttlMs !== undefined) headers.push('Quorate-Ttl-Ms', String(ttlMs))
 }
 

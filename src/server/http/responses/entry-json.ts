@@ -81,8 +81,11 @@ export const entryOrNull = (entry: KeyEntry | undefined, shape?: EntryShape): ob
   entry === undefined ? null : entryDocument(entry, shape)
 
 /** A listing includes the remaining TTL of an entry's lease only if it lists the current entries. */
-export const listedTtlMs = (node: UnauthenticatedNode, { lease }: KeyEntry, isNow: boolean): number | undefined =>
-  isNow && lease !== '' ? node.leaseTtlMs(lease) : undefined
+export const listedTtlMs = (
+  node: UnauthenticatedNode,
+  { lease, expiresAtMs }: KeyEntry,
+  isNow: boolean,
+): number | undefined => (isNow && lease !== '' ? node.leaseTtlMs(lease, expiresAtMs) : undefined)
 
 /** Encodes a common prefix as a JSON object. */
 export const prefixText = (prefix: KeyString): string => `{${keyMember('prefix', prefix)}}`

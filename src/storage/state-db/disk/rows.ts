@@ -1,12 +1,12 @@
-// Stores the state machine's rows: leases, sessions and locks. Their content is opaque here. They are all read when
-// the state is opened. After that, the state machine asks only for rows that are too large to keep in memory.
+// Stores the state machine's rows: leases, sessions, locks and timers. Their content is opaque here. All except the
+// timers are read when the state is opened. After that, only those that are too large to keep in memory are read again.
 import { putLatin1 } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import type { RowKey, StateRow } from '../../../kv/types.ts'
 import type { EngineCallRunner } from './engine-limiter.ts'
 import { corruptionAt, decodeStored } from '../format/decode-stored.ts'
 import { scanRows, type Engine } from './engine.ts'
-import { ROW_KEYSPACES, keyspaceRange, rowKeyBytes, rowKeyOf } from '../format/keys.ts'
+import { isTimerRow, keyspaceRange, rowKeyBytes, rowKeyOf } from '../format/keys.ts'
 import { openValue, sealInto, storedLength } from '../format/stored-value.ts'
 
 const ROWS_PER_CALL = 512
@@ -30,6 +30,8 @@ export interface RowChange {
 export class RowChanges {
   /** The changes in order. An element is undefined if a later change to the same row superseded it. */
   readonly #changes: (RowChange | undefined)[] = []
+  /** Timers are not in memory, so their rows are identified by key, and readers look them up here. */
+  readonly timers = new Map<RowKey, RowChange>()
   #sizeBytes = 0
 
   get sizeBytes(): number {
@@ -39,15 +41,26 @@ export class RowChanges {
   /** Yields the changes in the order in which they must be applied. */
   *all(): Generator<RowChange> {
     for (const change of this.#changes) if (change !== undefined) yield change
+    yield* this.timers.values()
   }
 
   add({ row, value, isNew }: RowChange): void {
-    const before = this.#take(row)
+    const isTimer = isTimerRow(row.key)
+    const before = isTimer ? this.#takeTimer(row) : this.#take(row)
     const wasNew = before?.isNew ?? isNew
     if (value === undefined && wasNew) return
     const change = { row, value, isNew: wasNew }
-    row.notedAt = this.#changes.push(change) - 1
+    if (isTimer) this.timers.set(row.key, change)
+    else row.notedAt = this.#changes.push(change) - 1
     this.#sizeBytes += bytesOf(change)
+  }
+
+  #takeTimer({ key }: StateRow): RowChange | undefined {
+    const change = this.timers.get(key)
+    if (change === undefined) return undefined
+    this.timers.delete(key)
+    this.#sizeBytes -= bytesOf(change)
+    return change
   }
 
   #take(row: StateRow): RowChange | undefined {
@@ -120,13 +133,14 @@ export async function getRows(
   )
 }
 
-/** Reads all rows in chunks. */
+/** Reads all rows of these keyspaces in chunks. */
 export async function* readRows(
   engine: Engine,
   limiter: EngineCallRunner,
   where: string,
+  keyspaces: readonly number[],
 ): AsyncGenerator<readonly StoredRow[]> {
-  for (const keyspace of ROW_KEYSPACES) {
+  for (const keyspace of keyspaces) {
     for await (const rows of scanRows(engine, limiter, keyspaceRange(keyspace), ROWS_PER_CALL))
       yield rows.map(([key, stored]) => [rowKeyOf(key), decodeStored(where, key, stored, decodeRow)])
   }

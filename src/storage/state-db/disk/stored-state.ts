@@ -11,7 +11,7 @@ import type { EngineCallRunner, EngineLimiter } from './engine-limiter.ts'
 import { scanRows, type Engine, type StateEngine } from './engine.ts'
 import { decodeStored } from '../format/decode-stored.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
-import { META_KEY, NODE_KEY, describeKey, recordsAfter } from '../format/keys.ts'
+import { META_KEY, NODE_KEY, describeKey, recordsAfter, TABLE_KEYSPACES } from '../format/keys.ts'
 import {
   JOURNAL_FORMAT_OFFSET,
   STATE_FORMAT_MAX,
@@ -24,6 +24,8 @@ import {
 import { writeFencedIndex, migrateRows, type FenceMigrationOptions } from './fence-migration.ts'
 import { readGarbageHint, type GarbageHint } from './garbage-hint.ts'
 import { finishJournal } from './journal.ts'
+import { TIMER_TOTALS_ROW } from '../../../kv/tables/rows.ts'
+import { decodeTimerTotals } from '../../../kv/tables/timer-rows.ts'
 import { readRows, type RowDigest } from './rows.ts'
 import { VALUE_FORMAT, beginValue, openValue, sealValue } from '../format/stored-value.ts'
 import { NO_BATCH_MARKERS, addBatchMarker, readBatchMarkers, type BatchMarkers } from './batch-markers.ts'
@@ -88,12 +90,13 @@ export async function openStoredState(options: StoredStateOptions): Promise<Stor
   const rows = new PackedRows()
   const purges = new PurgeIndex()
   const digest = new HashSum()
-  for await (const piece of readRows(engine, limiter, where)) {
+  for await (const piece of readRows(engine, limiter, where, TABLE_KEYSPACES)) {
     for (const [key, value] of piece) {
       const share = rowDigest(key, value)
       rows.add(key, value, share)
       purges.addRow(key, value)
       digest.add(share)
+      if (key === TIMER_TOTALS_ROW) digest.add(decodeTimerTotals(value).digest)
     }
   }
   return { ...trusted, rows, purges, rowsDigest: digest.value }

@@ -5,6 +5,7 @@
 //   m        name                               replicated metadata, included in snapshots
 //   n        name                               node-local metadata, never replicated or included in snapshots
 //   l, q, s  defined by the state machine       rows: leases; locks and elections; sessions and idempotency keys
+//   t        defined by the state machine       rows of timers, which are not read when the state is opened
 //   z        revision (8, big endian), sub (4)  the record of one change
 //
 // Records are partitioned by revision into separate databases (partitioned-engine.ts). Everything else is in the main
@@ -20,11 +21,16 @@ export const KEYSPACE = {
   node: 0x6e,
   locks: 0x71,
   sessions: 0x73,
+  timers: 0x74,
   records: 0x7a,
 } as const
 
-/** The keyspaces of rows. The state machine defines their keys and values. */
-export const ROW_KEYSPACES: readonly number[] = [KEYSPACE.leases, KEYSPACE.locks, KEYSPACE.sessions]
+/** The keyspaces of the rows that the state machine keeps in memory. */
+export const TABLE_KEYSPACES: readonly number[] = [KEYSPACE.leases, KEYSPACE.locks, KEYSPACE.sessions]
+/** The keyspaces of all rows. The state machine defines their keys and values. */
+export const ROW_KEYSPACES: readonly number[] = [...TABLE_KEYSPACES, KEYSPACE.timers]
+
+export const isTimerRow = (key: RowKey): boolean => key.charCodeAt(0) === KEYSPACE.timers
 
 export const isRowKey = (key: RowKey): boolean => ROW_KEYSPACES.includes(key.charCodeAt(0))
 

@@ -6,8 +6,8 @@ import type { KeyPointer, KeyRecord, RetainedVersions, RetentionStep, Revision, 
 import { openValue, StoredPairs } from './stored-value.ts'
 import { revisionOf, writePointerKey, writeRecordKey } from './keys.ts'
 
-export const POINTER_FLAG = { tombstone: 1, plain: 2, weighed: 4, retained: 8 } as const
-const POINTER_FLAGS_KNOWN = 15
+export const POINTER_FLAG = { tombstone: 1, plain: 2, weighed: 4, retained: 8, timer: 16 } as const
+const POINTER_FLAGS_KNOWN = 31
 /** The size of a typical stored pointer. */
 const POINTER_BYTES = 64
 
@@ -28,6 +28,7 @@ export function encodePointer(pairs: StoredPairs, key: KeyString, pointer: KeyPo
   for (const skip of pointer.skips) writer.varint(skip.revision).varint(skip.sub)
   const { sinceS, weight, retained } = pointer
   if (sinceS !== undefined && weight !== undefined) writer.varint(sinceS).varint(weight)
+  if (pointer.timer !== undefined) writer.varint(pointer.timer)
   if (retained !== undefined) writeRetainedVersions(writer, retained, pointer.at.revision)
   pairs.seal()
 }
@@ -39,11 +40,12 @@ export function encodedPointer(key: KeyString, pointer: KeyPointer): Buffer {
   return pairs.value
 }
 
-const pointerFlags = ({ isTombstone, isPlain, weight, retained }: KeyPointer): number =>
+const pointerFlags = ({ isTombstone, isPlain, weight, retained, timer }: KeyPointer): number =>
   (isTombstone ? POINTER_FLAG.tombstone : 0) |
   (isPlain ? POINTER_FLAG.plain : 0) |
   (weight === undefined ? 0 : POINTER_FLAG.weighed) |
-  (retained === undefined ? 0 : POINTER_FLAG.retained)
+  (retained === undefined ? 0 : POINTER_FLAG.retained) |
+  (timer === undefined ? 0 : POINTER_FLAG.timer)
 
 export const decodePointer = (key: Buffer, stored: Buffer): KeyPointer => readPointer(openValue(key, stored))
 
@@ -74,11 +76,12 @@ export function readPointer(reader: ByteReader): KeyPointer {
   const isWeighed = (flags & POINTER_FLAG.weighed) !== 0
   const sinceS = isWeighed ? reader.varint() : undefined
   const weight = isWeighed ? reader.varint() : undefined
+  const timer = (flags & POINTER_FLAG.timer) === 0 ? undefined : reader.varint()
   const retained = (flags & POINTER_FLAG.retained) === 0 ? undefined : readRetainedVersions(reader, at.revision)
   reader.end()
   const isTombstone = (flags & POINTER_FLAG.tombstone) !== 0
   const isPlain = (flags & POINTER_FLAG.plain) !== 0
-  return { at, createRevision, version, changes, isTombstone, isPlain, skips, digest, sinceS, weight, retained }
+  return { at, createRevision, version, changes, isTombstone, isPlain, skips, digest, sinceS, weight, retained, timer }
 }
 
 /**

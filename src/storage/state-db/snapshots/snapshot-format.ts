@@ -39,6 +39,7 @@ export const STREAMED_KEYSPACES = [
   [KEYSPACE.leases, 'rows'],
   [KEYSPACE.locks, 'rows'],
   [KEYSPACE.sessions, 'rows'],
+  [KEYSPACE.timers, 'rows'],
   [KEYSPACE.meta, 'metas'],
 ] as const
 

@@ -3,10 +3,11 @@
 import { DecodeError, type KeyString } from '../../../lib/bytes.ts'
 import { HashSum, equalHash, hashToHex, type Hash64 } from '../../../lib/hash.ts'
 import { UNIT_BYTES } from '../../../kv/history/retained-versions.ts'
+import { timerId } from '../../../kv/tables/timer-rows.ts'
 import type { KeyPointer, KeyRecord, KvMeta } from '../../../kv/types.ts'
 import type { EngineCallRunner } from '../disk/engine-limiter.ts'
 import { scanRows, type Engine, type EngineRow } from '../disk/engine.ts'
-import { KEYSPACE, keyspaceRange, recordKey, userKeyOf } from '../format/keys.ts'
+import { KEYSPACE, keyspaceRange, recordKey, ROW_KEYSPACES, userKeyOf } from '../format/keys.ts'
 import { readRows, type RowDigest } from '../disk/rows.ts'
 import { readStoredMeta } from '../disk/stored-state.ts'
 import { StateCorruptionError } from '../format/errors.ts'
@@ -77,7 +78,7 @@ export async function checkState(state: CheckedState, meta: KvMeta): Promise<voi
       state.onProgress?.((checked += shares.length), meta)
     }
   }
-  for await (const rows of readRows(engine, limiter, where))
+  for await (const rows of readRows(engine, limiter, where, ROW_KEYSPACES))
     for (const [key, value] of rows) live.addRow(rowDigest(key, value))
   live.confirm(meta)
 }
@@ -127,6 +128,8 @@ async function sharesOf(
     if (record.key !== key || (record.value === undefined) !== pointer.isTombstone)
       throw new DecodeError('a pointer and its record contradict each other')
     if (pointer.isTombstone) continue
+    if (pointer.timer !== undefined && timerId(pointer.timer) !== record.lease)
+      throw new DecodeError('the timer in a pointer is not the lease of its record')
     const share = recordDigest(record)
     if (!equalHash(share, pointer.digest)) throw new DecodeError('a record does not match the digest in its pointer')
     shares.push(share)

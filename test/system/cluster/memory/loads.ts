@@ -183,6 +183,7 @@ export const OPERATION_LOADS = {
   auth: [],
   catalog: [],
   expire: [],
+  'expire-timers': [],
   'raise-version': [],
   'begin-life': [],
 }

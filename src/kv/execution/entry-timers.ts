@@ -1,0 +1,161 @@
+// The timers (../tables/timer-rows.ts) as one entry sees and changes them.
+//
+// Commands work only with the lease table. A command that names a timer's id first loads that timer into the table, as
+// a private lease, and a put creates its timer there. After each command, `settle` takes those leases out of the table
+// again. A lease stays only while several keys share it, because a timer has room for one key.
+//
+// The rows are written when the entry ends, so a rejected transaction has nothing to undo here.
+import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
+import { HashSum } from '../../lib/hash.ts'
+import { rowHash } from '../digest.ts'
+import type { CoordinationTables } from '../tables/coordination-tables.ts'
+import type { LeaseRecord } from '../tables/lease-table.ts'
+import { rowOf, RowWriter, type LeaseFields } from '../tables/rows.ts'
+import {
+  encodeTimer,
+  encodeTimerTotals,
+  expiryOf,
+  expiryRow,
+  timerId,
+  timerNumberOf,
+  timerRow,
+} from '../tables/timer-rows.ts'
+import type { KvState, Timer, TimerNumber, TimerTotals } from '../types.ts'
+import { readsOfTimers } from './read-plan.ts'
+import { KEYS_PER_SLICE, type Steps } from './slices.ts'
+
+/** The number of the timer that this lease stands for, if any. */
+export const timerOfLease = (lease: LeaseRecord | undefined): TimerNumber | undefined =>
+  lease?.isPrivate === true ? timerNumberOf(lease.id) : undefined
+
+/** The TTL of a timer never changes. */
+const isSame = (a: Timer | undefined, b: Timer | undefined): boolean =>
+  a?.expiresAtMs === b?.expiresAtMs && a?.account === b?.account && a?.key === b?.key
+
+export class EntryTimers {
+  readonly #tables: CoordinationTables
+  readonly #state: KvState
+  /** The totals before this entry, except for the time of a restore. */
+  #totals: TimerTotals
+  #lastNumber: TimerNumber
+  /** The timers that this entry has created, changed or removed. */
+  readonly #changed = new Map<TimerNumber, Timer | undefined>()
+  /** The timers whose leases the current command may have left in the table. */
+  readonly #unsettled: TimerNumber[] = []
+
+  constructor(tables: CoordinationTables, state: KvState) {
+    this.#tables = tables
+    this.#state = state
+    this.#totals = tables.timerTotals
+    this.#lastNumber = tables.timerTotals.lastNumber
+  }
+
+  /** Puts the lease of a prefetched timer into the table, if it exists. Call it before the command changes a key. */
+  load(number: TimerNumber): void {
+    const { leaseTable } = this.#tables
+    const id = timerId(number)
+    const timer = leaseTable.get(id) === undefined ? this.#find(number) : undefined
+    if (timer === undefined) return
+    const { key, ttlMs, account } = timer
+    const expiresAtMs = expiryOf(timer, this.#totals)
+    leaseTable.attach(key, leaseTable.create(id, { ttlMs, expiresAtMs, isPrivate: true, account }))
+    this.#unsettled.push(number)
+  }
+
+  /** Creates the lease of a new timer. The caller attaches its key. */
+  create(fields: LeaseFields): LeaseRecord {
+    const { leaseTable } = this.#tables
+    let id = timerId(++this.#lastNumber)
+    while (leaseTable.get(id) !== undefined) id = timerId(++this.#lastNumber)
+    this.#unsettled.push(this.#lastNumber)
+    return leaseTable.create(id, fields)
+  }
+
+  /** Called when a written change has deleted a key of this timer, or has given it another lease. */
+  onKeyDetached(number: TimerNumber): void {
+    this.#changed.set(number, undefined)
+    this.#unsettled.push(number)
+  }
+
+  /** Called after each command. */
+  settle(): void {
+    if (this.#unsettled.length === 0) return
+    const { leaseTable } = this.#tables
+    for (const number of this.#unsettled.splice(0)) {
+      const lease = leaseTable.get(timerId(number))
+      if (lease === undefined) continue
+      const { ttlMs, expiresAtMs, account, keys } = lease
+      if (keys.size > 1) this.#changed.set(number, undefined)
+      else {
+        const key = keys.only ?? [...keys][0]!
+        this.#changed.set(number, { key, ttlMs, expiresAtMs, account })
+        leaseTable.attach(key, undefined)
+      }
+    }
+  }
+
+  /** Returns the key of a prefetched timer that has expired. One that a restore has restarted moves in the index. */
+  keyIfDue(number: TimerNumber, nowMs: number): KeyString | undefined {
+    const timer = this.#find(number)
+    if (timer === undefined) return undefined
+    const expiresAtMs = expiryOf(timer, this.#totals)
+    if (expiresAtMs <= nowMs) return timer.key
+    if (expiresAtMs !== timer.expiresAtMs) this.#changed.set(number, { ...timer, expiresAtMs })
+    return undefined
+  }
+
+  /** Restarts every TTL, and skips the numbers that the lost cluster may have given to other keys. */
+  restore(nowMs: number, firstNumber: TimerNumber): void {
+    this.#lastNumber = Math.max(this.#lastNumber, firstNumber)
+    this.#totals = { ...this.#totals, restoredAtMs: nowMs }
+  }
+
+  get isChanged(): boolean {
+    const before = this.#tables.timerTotals
+    return this.#changed.size > 0 || this.#lastNumber !== before.lastNumber || this.#totals !== before
+  }
+
+  /** Writes the rows in slices, because a range deletion may have removed tens of thousands of timers. */
+  *writeRows(entryWriter: RowWriter): Steps<void> {
+    const { lastNumber, restoredAtMs } = this.#totals
+    const writer = new RowWriter(this.#state)
+    const numbers = [...this.#changed.keys()]
+    let { count } = this.#totals
+    for (let from = 0; from < numbers.length; from += KEYS_PER_SLICE) {
+      if (from > 0) yield 'pause'
+      const slice = numbers.slice(from, from + KEYS_PER_SLICE)
+      const timers = slice.filter((number) => number <= lastNumber)
+      if (timers.length > 0) yield readsOfTimers(timers)
+      for (const number of slice) count += this.#writeTimer(writer, number)
+    }
+    const digest = new HashSum(this.#totals.digest)
+    digest.add(writer.delta)
+    entryWriter.include(writer)
+    this.#tables.timerTotals = { lastNumber: this.#lastNumber, count, digest: digest.value, restoredAtMs }
+    entryWriter.write(this.#tables.timerTotalsRow, encodeTimerTotals(this.#tables.timerTotals))
+  }
+
+  /** Returns the change in the number of timers. */
+  #writeTimer(writer: RowWriter, number: TimerNumber): number {
+    const before = this.#stored(number)
+    const after = this.#changed.get(number)
+    if (isSame(before, after)) return 0
+    const row = timerRow(number)
+    writer.write(rowOf(row, before && rowHash(row, encodeTimer(before))), after && encodeTimer(after))
+    if (before?.expiresAtMs === after?.expiresAtMs) return 0
+    if (before !== undefined) {
+      const indexRow = expiryRow(before.expiresAtMs, number)
+      writer.write(rowOf(indexRow, rowHash(indexRow, EMPTY_BYTES)), undefined)
+    }
+    if (after !== undefined) writer.write(rowOf(expiryRow(after.expiresAtMs, number)), EMPTY_BYTES)
+    return Number(after !== undefined) - Number(before !== undefined)
+  }
+
+  #find(number: TimerNumber): Timer | undefined {
+    return this.#changed.has(number) ? this.#changed.get(number) : this.#stored(number)
+  }
+
+  #stored(number: TimerNumber): Timer | undefined {
+    return number > this.#totals.lastNumber ? undefined : this.#state.timer(number)
+  }
+}
