@@ -6,6 +6,7 @@ import { keyToBytes } from '../../../lib/bytes.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { HistoryChange } from '../../../node/facade.ts'
 import { endpoint } from '../endpoint.ts'
+import { CursorSigner } from '../parsing/cursor-signer.ts'
 import * as param from '../parsing/parameters.ts'
 import { truncateUtf8, bytesField, changeMetadataDocument } from '../responses/entry-json.ts'
 import { bytesParameter, flag, integer, limitOf, type QueryParameters } from '../parsing/query.ts'
@@ -40,7 +41,8 @@ export const changesEndpoint = endpoint({
     const limit = limitOf(parameters, WIRE_LIMITS.pageEntriesDefault)
     const valueBytes = integer(parameters, 'valueBytes')
     const wantsValues = flag(parameters, 'values') || valueBytes !== undefined
-    const cursor = cursorOf(parameters)
+    const signer = new CursorSigner(responder.node, 'history', range)
+    const cursor = parameters.has('cursor') ? signer.verify(parameters.get('cursor') ?? '', decodeCursor) : undefined
     const node = new HistoryReader(responder, reply, options)
     const respond = async (): Promise<void> => {
       const since = await sinceOf(node, parameters, wallMs())
@@ -53,7 +55,7 @@ export const changesEndpoint = endpoint({
         historyFrom: compactRevision,
         changes: changes.map((change) => changeDocument(change, valueBytes)),
         more: rest !== undefined,
-        ...(rest === undefined ? {} : { cursor: `${rest.revision}.${rest.sub}` }),
+        ...(rest === undefined ? {} : { cursor: signer.sign(`${rest.revision}.${rest.sub}`) }),
       }
       responder.json(reply, 200, document, revision, stalenessHeaders(found.stalenessMs))
     }
@@ -82,10 +84,8 @@ async function sinceOf(node: HistoryReader, parameters: QueryParameters, nowMs: 
   }
 }
 
-function cursorOf(parameters: QueryParameters): { revision: number; sub: number } | undefined {
-  const text = parameters.get('cursor')
-  if (text === undefined) return undefined
-  const match = CURSOR.exec(text ?? '')
+function decodeCursor(text: string): { revision: number; sub: number } {
+  const match = CURSOR.exec(text)
   if (match === null) throw new QuorateError('BAD_PARAMETER', 'Invalid cursor: use the cursor of the previous page.')
   return { revision: Number(match[1]), sub: Number(match[2]) }
 }

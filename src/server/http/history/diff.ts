@@ -3,6 +3,7 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import { endpoint } from '../endpoint.ts'
+import { CursorSigner } from '../parsing/cursor-signer.ts'
 import * as param from '../parsing/parameters.ts'
 import { entryOrNull, keyField } from '../responses/entry-json.ts'
 import { integer, limitOf, type QueryParameters } from '../parsing/query.ts'
@@ -56,7 +57,9 @@ export const diffEndpoint = endpoint({
     const options = readOptions(parameters)
     const range = historyRange(parameters) ?? EVERYTHING.range
     const valueBytes = integer(parameters, 'valueBytes')
-    const cursor = parameters.has('cursor') ? decodeCursor(parameters.get('cursor') ?? '', range) : undefined
+    const token = parameters.get('cursor')
+    const signer = new CursorSigner(responder.node, 'diff', range)
+    const cursor = token === undefined ? undefined : signer.verify(token ?? '', (text) => decodeCursor(text, range))
     const isPaged = parameters.has('limit') || cursor !== undefined
     const bounds = isPaged ? { keys: limitOf(parameters, WIRE_LIMITS.pageEntriesDefault), bytes: PAGE_BYTES } : UNPAGED
     const pace = new RequestPace(request, options.timeoutMs, wallMs)
@@ -78,7 +81,7 @@ export const diffEndpoint = endpoint({
         keys,
         ...(unknown.length === 0 ? {} : { unknown }),
         ...(isPaged ? { more: next !== undefined } : {}),
-        ...(next === undefined ? {} : { cursor: encodeCursor(from.revision, to.revision, next) }),
+        ...(next === undefined ? {} : { cursor: signer.sign(encodeCursor(from.revision, to.revision, next)) }),
       }
       responder.json(reply, 200, document, to.revision)
     }

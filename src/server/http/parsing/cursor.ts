@@ -1,5 +1,5 @@
 // A cursor is an opaque token for the next page of a listing. It contains the listing's revision, the remaining range,
-// and a hash of the parameters, which must be the same for every page.
+// and a hash of the parameters, which must be the same for every page. cursor-signer.ts protects it against changes.
 import type { KeyRange } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
