@@ -12,6 +12,12 @@ export function rangeOfPrefix(prefix: KeyString): KeyRange {
   return { from: prefix, to: afterPrefix(prefix) }
 }
 
+/** The keys that have the prefix and lie within the bounds. If there can be none, `to` does not sort after `from`. */
+export function rangeWithin(prefix: KeyString, from: KeyString = '', to?: KeyString): KeyRange {
+  const end = afterPrefix(prefix)
+  return { from: from > prefix ? from : prefix, to: to !== undefined && (end === undefined || to < end) ? to : end }
+}
+
 /** The smallest key that sorts after all keys with this prefix. Undefined if there is none, as for 0xff 0xff. */
 export function afterPrefix(prefix: KeyString): KeyString | undefined {
   for (let last = prefix.length - 1; last >= 0; last--) {

@@ -103,16 +103,22 @@ const remove = (fields) => ['POST', '/v1/txn', `{"if":[{"key":"none","version":1
 describe('an empty variable never means every key', () => {
   const grant = '"roles":{"wide":{"grants":[{"prefix":"","allow":["read"]}]}}'
 
-  it.each(['del --prefix=', 'del --from=', 'del --from= --to m', 'del --from a --to=', 'del --from AA --key64'])(
-    'in %s',
-    async (line) => expect(await quorate(line)).toMatchObject(ends(2, /pass --all/)),
-  )
+  it.each([
+    'del --prefix=',
+    'del --prefix= --to m',
+    'del --from=',
+    'del --from= --to m',
+    'del --from a --to=',
+    'del --from AA --key64',
+  ])('in %s', async (line) => expect(await quorate(line)).toMatchObject(ends(2, /pass --all/)))
 
   it.each([
     ['DELETE', '/v1/kv?prefix='],
     ['DELETE', '/v1/kv?prefix=&all='],
     ['DELETE', '/v1/kv?from=%00&all=false'],
+    ['DELETE', '/v1/kv?prefix=&from=m'],
     remove('"prefix":""'),
+    remove('"prefix":"","to":"m"'),
     ['POST', '/v1/revert', '{"prefix":"","to":"r1"}'],
     ['POST', '/v1/auth', `{${grant}}`],
   ])('in %s %s %s', async (...request) => {

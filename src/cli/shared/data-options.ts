@@ -195,7 +195,7 @@ export const ifExistsOption = (): Option => new Option('--if-exists', 'only if t
 
 export const withRangeOptions = (command: Command): Command =>
   command
-    .addOption(new Option('--prefix <TEXT>', 'all keys with this prefix').conflicts(['from', 'to']))
+    .option('--prefix <TEXT>', 'all keys with this prefix; --from and --to narrow it')
     .option('--from <KEY>', 'the first key of a range')
     .option('--to <KEY>', 'the end of a range (exclusive)')
 

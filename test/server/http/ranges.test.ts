@@ -80,7 +80,7 @@ describe('a listing', () => {
     expect([statusCode, headers['content-type'], headers['quorate-revision']]).toEqual([200, type, '3'])
   })
 
-  it('accepts a prefix or from and to, as text or base64url, and defaults to all keys', async () => {
+  it('accepts a prefix, from and to, as text or base64url, and defaults to all keys', async () => {
     const fixture = await openApp()
     await fill(fixture, 'a', 'a%ff', 'a+b', 'b', '%ff%ff')
     const a = [0x61]
@@ -96,6 +96,12 @@ describe('a listing', () => {
       ['?from=b', ['b', { key64: '__8' }]],
       ['?to=a%2B', ['a']],
       ['?from=b&to=a', []],
+      ['?prefix=a&from=a%00', ['a+b', { key64: b64([...a, 0xff]) }]],
+      ['?prefix=b&from=a&to64=__8', ['b']],
+      ['?prefix=a&to=a%2B', ['a']],
+      ['?prefix=a&from=c', []],
+      ['?prefix=b&to=a', []],
+      ['?prefix=&from=b&to=c', ['b']],
     ]
     for (const [query, expected] of cases)
       expect([query, keysOf(await list(fixture, query))]).toEqual([query, expected])
@@ -167,6 +173,18 @@ describe('a listing', () => {
     expect(keysOf(await list(fixture, `?prefix=a/&separator=/&limit=1&cursor=${first.cursor}`))).toEqual(['a/c'])
   })
 
+  it('groups and paginates a part of a prefix', async () => {
+    const fixture = await openApp()
+    await fill(fixture, 'a/b/1', 'a/c/1', 'a/c/2', 'a/d', 'b')
+    const query = '?prefix=a/&from=a/c/2&separator=/&limit=1'
+    const first = await list(fixture, query)
+    expect(first).toMatchObject({ count: 0, prefixes: ['a/c/'] })
+    expect(await list(fixture, `${query}&cursor=${first.cursor}`)).toMatchObject({
+      entries: [{ key: 'a/d' }],
+      more: false,
+    })
+  })
+
   it('can read an earlier revision until it is compacted, but not a future one', async () => {
     const fixture = await openApp()
     await fill(fixture, 'a', 'b', 'a')
@@ -209,8 +227,8 @@ describe('a listing', () => {
       'limit=1001',
       'limit=x',
       'separator=',
-      'prefix=a&from=b',
-      'prefix=a&to=b',
+      'prefix=a&from=',
+      'prefix=a&to=',
       'prefix=a&prefix64=YQ',
       'prefix64=YQ=',
       'prefix=%ff',

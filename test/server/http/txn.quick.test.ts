@@ -192,7 +192,7 @@ describe('a transaction', () => {
     [{ then: [{ patch: {} }] }, 'then[0] has an unknown field "patch"'],
     [{ then: [{ get: {} }] }, 'then[0].get must have a key or a range'],
     [{ then: [{ get: { key: 'a', prefix: 'b' } }] }, 'then[0].get can have a key or a range, not both'],
-    [{ then: [{ get: { prefix: 'a', to: 'b' } }] }, 'then[0].get is not a valid range: prefix cannot'],
+    [{ then: [{ get: { prefix: 'a', to: '' } }] }, 'then[0].get is not a valid range: from and to must not'],
     [{ then: [{ get: { key: 'a', limit: 0 } }] }, 'then[0].get.limit must be an integer from 1'],
     [{ then: [{ get: { key: 'a', reverse: 'yes' } }] }, 'then[0].get.reverse must be true or false'],
     [

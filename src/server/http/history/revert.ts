@@ -88,7 +88,7 @@ const writeDocument = ({ key, type, isPrecedenceOnly }: PlannedWrite): object =>
   Object.assign(keyField(key), { type }, isPrecedenceOnly ? { precedenceOnly: true } : {})
 
 function requestOf(document: JsonObjectReader): RevertRequest {
-  const range = checkChangedRange(rangeIn(document), document.flag('all'))
+  const range = checkChangedRange({ range: rangeIn(document) }, document.flag('all'))
   const to = document.text('to', 64)
   if (to === undefined)
     throw document.error('is required: specify the time or revision to revert to, such as "2h" or "r812"', 'to')

@@ -74,9 +74,8 @@ export const WRITE: ParameterTable = {
   ),
 }
 
-/** A range is either `prefix`, or `from` and `to`. */
 export const RANGE: ParameterTable = {
-  prefix: text('Keys that start with this prefix; an empty prefix matches all keys'),
+  prefix: text('Keys that start with this prefix; an empty prefix matches all keys. from and to narrow it'),
   prefix64: base64url('Like prefix, in base64url'),
   from: text('The start of the range (inclusive)'),
   from64: base64url('Like from, in base64url'),

@@ -6,7 +6,6 @@ import {
   NO_CONDITION,
   type Compare,
   type CompareOperator,
-  type KeyRange,
   type StepName,
   type TxnCommand,
   type TxnOperation,
@@ -46,8 +45,7 @@ export function txnOf(document: JsonObjectReader, depth = 0): TxnCommand {
 
 // ------------------------------------------------------------------------------------------------------------- targets
 
-interface Target {
-  readonly range: KeyRange
+interface Target extends NamedRange {
   /** Undefined if the request specifies a range. */
   readonly key: KeyString | undefined
 }
@@ -67,7 +65,7 @@ function targetOf(document: JsonObjectReader, byDefault?: NamedRange): Target {
   if (key !== undefined) return { range: rangeOfKey(key), key }
   named ??= byDefault
   if (named === undefined) throw document.error('must have a key or a range')
-  return { range: named.range, key: undefined }
+  return { range: named.range, prefix: named.prefix, key: undefined }
 }
 
 const TARGET: field.RequestField<Target> = {
@@ -189,14 +187,12 @@ const STEPS: Readonly<Record<StepName, JsonStep>> = {
     value,
     condition: NO_CONDITION,
   })),
-  delete: step(
-    { target: DELETED, all: field.flag, prev: field.flag },
-    ({ target: { key, range }, all, prev }, document) => {
-      if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: prev }
-      if (prev) throw document.error('is supported only when deleting a single key', 'prev')
-      return { op: 'delete-range', range: checkChangedRange(range, all) }
-    },
-  ),
+  delete: step({ target: DELETED, all: field.flag, prev: field.flag }, ({ target, all, prev }, document) => {
+    const { key } = target
+    if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: prev }
+    if (prev) throw document.error('is supported only when deleting a single key', 'prev')
+    return { op: 'delete-range', range: checkChangedRange(target, all) }
+  }),
   get: step(
     {
       target: TARGET,
