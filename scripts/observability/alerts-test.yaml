@@ -286,6 +286,33 @@ tests:
       - { eval_time: 29m, alertname: QuorateRetentionFills }
       - { <<: *retention, eval_time: 39m }
 
+  - name: three limits of one store are nearly reached, while another store has only a burst
+    interval: 1m
+    input_series:
+      - { series: 'quorate_leases{job="a",store="main",instance="n1"}', values: '79999x9 80000x9 100x9' }
+      - { series: 'quorate_leases{job="a",store="main",instance="n2"}', values: '79999x9 80000x9 100x9' }
+      - { series: 'quorate_sessions{job="a",store="main",instance="n1"}', values: '10x9 90000x9 10x9' }
+      - { series: 'quorate_idempotency_keys{job="a",store="main",instance="n1"}', values: '0x9 95000x9 0x9' }
+      - { series: 'quorate_sessions{job="a",store="other",instance="n1"}', values: '10x15 90000x3 10x9' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: QuorateLimitNear }
+      - eval_time: 19m
+        alertname: QuorateLimitNear
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a, store: main, limit: leases }
+            exp_annotations:
+              summary: The store has used 80% of the limit leases.
+              action: &near Attach several keys to one lease, reuse clients and close them, or send fewer idempotency keys; see docs/reference/limits.md.
+          - exp_labels: { severity: warning, job: a, store: main, limit: sessions }
+            exp_annotations:
+              summary: The store has used 90% of the limit sessions.
+              action: *near
+          - exp_labels: { severity: warning, job: a, store: main, limit: idempotency-keys }
+            exp_annotations:
+              summary: The store has used 95% of the limit idempotency-keys.
+              action: *near
+      - { eval_time: 21m, alertname: QuorateLimitNear }
+
   - name: a purge fails briefly, and later for a quarter of an hour
     interval: 1m
     input_series:

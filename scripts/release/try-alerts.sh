@@ -162,6 +162,8 @@ say "a client pipelines watches"
 for _ in {1..50}; do
   { printf 'GET /v1/watch?prefix=%s HTTP/1.1\r\nHost: localhost\r\n\r\n' a b; sleep 2; } >/dev/tcp/127.0.0.1/18760
 done &
+say "an application grants a lease for each key"
+curl -skf --no-progress-meter --parallel --json '{"ttl":"1h"}' 'https://127.0.0.1:18770/v1/leases#[1-81000]' >/dev/null &
 say "updates fill the space for retained versions"
 head -c 1M /dev/zero >document
 for value in @document updated; do

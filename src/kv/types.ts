@@ -431,6 +431,7 @@ export interface CoordinationState {
   ): { readonly expiresAtMs: number; readonly ttlMs: number; readonly acknowledgedBelow: number } | undefined
   readonly leaseCount: number
   readonly sessionCount: number
+  idempotencyKeyCount(clusterTimeMs: number): number
   readonly auth: AuthState
   readonly catalog: StoreCatalog
   /** The earliest expiry of a lease, a session or an unclaimed turn, in cluster time. */

@@ -38,6 +38,7 @@ export interface NodeStats {
   readonly keys: number
   readonly leases: number
   readonly sessions: number
+  readonly idempotencyKeys: number
   readonly expiringTokens: number
   readonly isPurgeFailing: boolean
   readonly watches: number
@@ -110,6 +111,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
     keys: meta.liveKeys,
     leases: leaseCount,
     sessions: sessionCount,
+    idempotencyKeys: applier.coordination.idempotencyKeyCount(services.timeMs),
     expiringTokens: services.expiringTokens().length,
     isPurgeFailing: cluster.purgeError !== undefined,
     watches: services.watches.watcherCount,

@@ -13,6 +13,7 @@ import { SECRET_INPUTS } from '../../src/cli/shared/usage-errors.ts'
 import { leaderOf } from '../../src/client/coordination/lock.ts'
 import * as client from '../../src/client/index.ts'
 import { ALLOWED } from '../../src/client/options/option-checks.ts'
+import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { SETTING_NAMES, settingOf } from '../../src/server/config/settings.ts'
 import { METHODS } from '../../src/server/etcd/methods.ts'
@@ -198,6 +199,12 @@ it('every flag that carries a secret has a case', () => {
   const flags = keys(SECRET_INPUTS).filter((name) => name.startsWith('--'))
   const tested = OPTIONS.filter(({ command }) => command in ARGUMENTS).map(({ option }) => option.long)
   expectRows(flags, tested, 'test/system/secrets/command-cases.ts', 'a row in ARGUMENTS for a command that has it')
+})
+
+it('the alert for nearly reached limits divides by each of them', () => {
+  const [, divisor] = /alert: QuorateLimitNear.*? \/ (\d+) >=/s.exec(read('scripts/observability/alerts.yaml'))
+  for (const name of ['leasesMax', 'sessionsMaxV8', 'idempotencyKeysMax'])
+    expect(Number(divisor), `update QuorateLimitNear for ${name}`).toBe(KV_LIMITS[name])
 })
 
 it('the alert for failed writes covers all server failure codes', () => {

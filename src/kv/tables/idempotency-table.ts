@@ -53,6 +53,16 @@ export class IdempotencyTable {
     return this.#keys.size
   }
 
+  /** The number of keys that have not expired. After a burst, `size` stays high until new keys arrive. */
+  countAt(nowMs: number): number {
+    let expired = 0
+    for (const { expiresAtMs } of this.#keys.values()) {
+      if (expiresAtMs > nowMs) break
+      expired++
+    }
+    return this.size - expired
+  }
+
   find(key: string, nowMs: number, rows?: RowSource): { fingerprint: string; result: StoredResult } | undefined {
     const found = this.#keys.get(key)
     if (found === undefined || found.expiresAtMs <= nowMs) return undefined

@@ -182,6 +182,7 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
   ofNode('quorate_keys', 'Number of keys.', (node) => node.keys),
   ofNode('quorate_leases', 'Number of leases.', (node) => node.leases),
   ofNode('quorate_sessions', 'Number of client sessions.', (node) => node.sessions),
+  ofNode('quorate_idempotency_keys', 'Number of unexpired idempotency keys.', (node) => node.idempotencyKeys),
   ofNode(
     'quorate_tokens_expiring',
     'Number of accounts whose last token is within 14 days, and within a sixth of its lifetime, of its expiry.',

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { InjectOptions } from 'fastify'
 import type { DedupId } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
+import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { expectInjectedProblem, openApp, type TestApp } from './harness.ts'
 
 const LEASE = '00000000000000ff'
@@ -17,6 +18,18 @@ async function onceOf(fixture: TestApp, request: InjectOptions, key = 'k-1'): Pr
 const put: InjectOptions = { method: 'PUT', url: '/v1/kv/a', payload: 'x' }
 
 describe('Idempotency-Key', () => {
+  it('stops counting towards the gauge when it expires, although nothing has evicted it', async () => {
+    const fixture = await openApp()
+    const counts: number[] = []
+    for (const key of ['first', 'second', undefined]) {
+      if (key !== undefined) await onceOf(fixture, put, key)
+      // Cluster time advances only in small steps.
+      for (let ms = 0; ms < 0.4 * KV_LIMITS.idempotencyMs; ms += 500) await fixture.node.advance(500)
+      counts.push((await fixture.node.real.stats()).idempotencyKeys)
+    }
+    expect(counts).toEqual([1, 2, 1])
+  })
+
   it.each([
     put,
     { method: 'DELETE', url: '/v1/kv/a' },

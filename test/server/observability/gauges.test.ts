@@ -20,6 +20,12 @@ test('an expired lock is counted, but an expired key is not', async () => {
   expect(await read('quorate_recent_expired_locks')).toBe(1)
 })
 
+test('an idempotency key is counted once', async () => {
+  for (const key of ['a', 'b', 'a'])
+    await fetch(`${url}/v1/kv/once`, { method: 'PUT', headers: { 'idempotency-key': key }, body: 'x' })
+  expect(await read('quorate_idempotency_keys')).toBe(2)
+})
+
 test('a replaced value reduces the room for retained versions', async () => {
   const before = await read('quorate_retained_room_bytes')
   for (const body of ['x'.repeat(1_000), 'y']) await fetch(`${url}/v1/kv/document`, { method: 'PUT', body })

@@ -62,6 +62,19 @@ groups:
           summary: p99 write latency is {{ $value | humanizeDuration }}.
           action: Check the node logs, which give the cause of each slow request.
 
+      - alert: QuorateLimitNear
+        # Each limit is 100,000. The label has the same values as in QuorateLimitReached.
+        expr: >-
+          max by (job, store, limit) (
+          label_replace(quorate_leases, "limit", "leases", "", "")
+          or label_replace(quorate_sessions, "limit", "sessions", "", "")
+          or label_replace(quorate_idempotency_keys, "limit", "idempotency-keys", "", "")) / 100000 >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The store has used {{ $value | humanizePercentage }} of the limit {{ $labels.limit }}.
+          action: Attach several keys to one lease, reuse clients and close them, or send fewer idempotency keys; see docs/reference/limits.md.
+
       - alert: QuorateLimitReached
         # Clients retry after a burst, so only rejections that continue are reported.
         expr: sum by (job, store, limit) (rate(quorate_rejections_total[5m])) > 0
