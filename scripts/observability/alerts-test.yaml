@@ -313,6 +313,23 @@ tests:
               action: *near
       - { eval_time: 21m, alertname: QuorateLimitNear }
 
+  - name: expiry is late in one store, while another only has a member that lags
+    interval: 1m
+    input_series:
+      - { series: 'quorate_ttl_overdue_seconds{job="a",store="main",instance="n1"}', values: '0x9 120x9 0x9' }
+      - { series: 'quorate_ttl_overdue_seconds{job="a",store="other",instance="n1"}', values: '0x29' }
+      - { series: 'quorate_ttl_overdue_seconds{job="a",store="other",instance="n2"}', values: '120x29' }
+    alert_rule_test:
+      - { eval_time: 12m, alertname: QuorateExpiryLate }
+      - eval_time: 19m
+        alertname: QuorateExpiryLate
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a, store: main }
+            exp_annotations:
+              summary: Keys with a TTL expire 2m 0s late.
+              action: Check the free disk space. Otherwise millions of keys have expired together, and the backlog is being deleted.
+      - { eval_time: 21m, alertname: QuorateExpiryLate }
+
   - name: a purge fails briefly, and later for a quarter of an hour
     interval: 1m
     input_series:

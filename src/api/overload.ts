@@ -93,9 +93,9 @@ export const OVERLOAD_LIMITS = {
 
   // ----------------------------------------------------------------------------------------------------------- a store
   leases: {
-    what: 'leases, including one for each key with a TTL and each holder or waiter of a lock',
+    what: 'leases, including one for each holder or waiter of a lock',
     detail: 'The store has the maximum number of leases; revoke some, or retry when some have expired.',
-    remedy: 'attach several keys to one lease, or use shorter TTLs',
+    remedy: 'attach several keys to one lease, or give each key a TTL instead of a lease',
   },
   'lock-queue': {
     what: 'the queue of one lock, including its holder',

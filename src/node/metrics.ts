@@ -37,6 +37,8 @@ export interface NodeStats {
   readonly deletionRoomBytes: number | undefined
   readonly keys: number
   readonly leases: number
+  readonly timers: number
+  readonly timersOverdueMs: number
   readonly sessions: number
   readonly idempotencyKeys: number
   readonly expiringTokens: number
@@ -83,7 +85,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
   const { raft, applier, measures } = driver
   const { meta } = ports.states.current
   const { dbBytes, cacheBytes, cacheWantedBytes } = ports.states.current.stats()
-  const { leaseCount, sessionCount } = applier.coordination
+  const { leaseCount, sessionCount, timerTotals } = applier.coordination
   const { roundTrips, leaderChanges, logSync, tickDelay, recent } = measures
   const peers = roster.members.filter(({ id }) => id !== options.self.id)
   const nowMs = ports.clock.now()
@@ -110,6 +112,8 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
     deletionRoomBytes: deletionRoomBytes(meta),
     keys: meta.liveKeys,
     leases: leaseCount,
+    timers: timerTotals.count,
+    timersOverdueMs: services.timersOverdueMs,
     sessions: sessionCount,
     idempotencyKeys: applier.coordination.idempotencyKeyCount(services.timeMs),
     expiringTokens: services.expiringTokens().length,

@@ -180,7 +180,13 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
     (node) => node.deletionRoomBytes,
   ),
   ofNode('quorate_keys', 'Number of keys.', (node) => node.keys),
-  ofNode('quorate_leases', 'Number of leases.', (node) => node.leases),
+  ofNode('quorate_leases', 'Number of leases in memory, which count toward the limit.', (node) => node.leases),
+  ofNode('quorate_ttl_keys', 'Number of keys whose TTL is stored on disk.', (node) => node.timers),
+  ofNode(
+    'quorate_ttl_overdue_seconds',
+    'Time since the first of those keys should have expired, or 0.',
+    (node) => node.timersOverdueMs / 1_000,
+  ),
   ofNode('quorate_sessions', 'Number of client sessions.', (node) => node.sessions),
   ofNode('quorate_idempotency_keys', 'Number of unexpired idempotency keys.', (node) => node.idempotencyKeys),
   ofNode(
