@@ -15,7 +15,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['reads'],
     ['history'],
     ['limits.ts'],
-    ['staging.ts', 'startup-scan.ts', 'verify.ts', 'salvage.ts'],
+    ['staging.ts', 'startup-scan.ts', 'filter-rebuilder.ts', 'verify.ts', 'salvage.ts'],
     ['torn-state.ts'],
     ['state-db.ts'],
     ['opening.ts'],

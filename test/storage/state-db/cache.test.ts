@@ -85,7 +85,7 @@ describe('the cache', () => {
         fc.constantFrom(0, Infinity),
         (bytesMax, steps, liveKeys) => {
           const filter = new KeyFilter(64)
-          filter.complete()
+          filter.complete(0)
           const cache = new Cache(bytesMax, filter, () => liveKeys)
           const latest = new Map<string, { revision: number; value: Buffer | undefined }>()
           for (const [step, { key, kind, length }] of steps.entries()) {

@@ -7,7 +7,7 @@ import { hashOf } from '../../../src/storage/state-db/cache/offset-table.ts'
 function filterOf(bytes: number, keys: readonly string[]): KeyFilter {
   const filter = new KeyFilter(bytes)
   for (const key of keys) filter.add(hashOf(key))
-  filter.complete()
+  filter.complete(keys.length)
   return filter
 }
 
@@ -31,7 +31,39 @@ describe('the key filter', () => {
   it('excludes nothing until it is complete', () => {
     const filter = new KeyFilter(1_000)
     expect(filter.mayContain(hashOf('a'))).toBe(true)
-    filter.complete()
+    filter.complete(0)
     expect(filter.mayContain(hashOf('a'))).toBe(false)
+  })
+
+  it('excludes nothing after it is cleared, and then only the keys that were not added again', () => {
+    const filter = filterOf(1_000, ['a', 'b'])
+    const contained = () => ['a', 'b', 'c'].filter((key) => filter.mayContain(hashOf(key)))
+    filter.clear()
+    expect(contained()).toEqual(['a', 'b', 'c'])
+    filter.add(hashOf('a'))
+    filter.complete(1)
+    expect(contained()).toEqual(['a'])
+  })
+
+  it.each([
+    [0, 1_024],
+    [10_000, 5_000],
+  ])('needs a rebuild after a scan of %i keys when %i are obsolete', (scanned, obsolete) => {
+    const filter = filterOf(1_024, names('there').slice(0, scanned))
+    filter.countObsolete(obsolete - 1)
+    expect(filter.needsRebuild).toBe(false)
+    filter.countObsolete(1)
+    expect(filter.needsRebuild).toBe(true)
+    filter.clear()
+    filter.complete(scanned)
+    expect(filter.needsRebuild).toBe(false)
+  })
+
+  it('postpones a rebuild until the scan in progress is complete', () => {
+    const filter = new KeyFilter(1_024)
+    filter.countObsolete(1_024)
+    expect(filter.needsRebuild).toBe(false)
+    filter.complete(0)
+    expect(filter.needsRebuild).toBe(true)
   })
 })
