@@ -54,10 +54,10 @@ export class AgingStore {
     return this.#written.at(-1).bytes - this.#written[0].bytes
   }
 
-  async open() {
+  async open(limits = {}) {
     const logger = { ...quiet, warn: (_fields, text) => this.warnings.push(text) }
     const clock = { now: () => realClock.now() * SCALE, after: this.#after, soon: this.#soon }
-    this.store = (await this.#fixture.open({ ...KV_OPTIONS, ...LIMITS, clock, logger })).current
+    this.store = (await this.#fixture.open({ ...KV_OPTIONS, ...LIMITS, ...limits, clock, logger })).current
     this.#history = new HistoryLimits(RETENTION, this.store, () => WALL_MS + this.#timeMs)
     this.applier = new Applier(realClock, this.store, {
       awaitedBytes: () => Infinity,
