@@ -72,7 +72,7 @@ export class RowWriter {
 /** Converts an id to 8 big-endian bytes, one per code unit, so that row keys sort like the ids and numbers in them. */
 const idUnits = (id: string): string => wordUnits(hexWord(id, 0)) + wordUnits(hexWord(id, 8))
 const unitsId = (units: string): string => Buffer.from(units, 'latin1').toString('hex')
-export const numberUnits = (value: number): string => wordUnits(Math.floor(value / 2 ** 32)) + wordUnits(value)
+const numberUnits = (value: number): string => wordUnits(Math.floor(value / 2 ** 32)) + wordUnits(value)
 const wordUnits = (word: number): string =>
   String.fromCharCode((word >>> 24) & 0xff, (word >>> 16) & 0xff, (word >>> 8) & 0xff, word & 0xff)
 

@@ -12,7 +12,6 @@ import { ByteReader, ByteWriter, hexWord } from '../../lib/bytes.ts'
 import { hashToHex, ZERO_HASH } from '../../lib/hash.ts'
 import { KV_LIMITS } from '../limits.ts'
 import type { RowKey, Timer, TimerNumber, TimerTotals } from '../types.ts'
-import { numberUnits } from './rows.ts'
 
 /** Shorter TTLs stay in memory while there is room, so that no backlog of timers can delay them. */
 export const isTimerTtl = (ttlMs: number, clusterVersion: number): boolean =>
@@ -39,10 +38,29 @@ export function timerNumberOf(id: LeaseId, lastNumber = Infinity): TimerNumber |
 export const TIMER_PREFIX = 'tl'
 export const EXPIRY_PREFIX = 'te'
 
-export const timerRow = (number: TimerNumber): RowKey => TIMER_PREFIX + numberUnits(number)
+/** A row's key is built from its code units in one call. A Map would first have to flatten a concatenation. */
+const timerUnits = Array.from(Buffer.from(TIMER_PREFIX.padEnd(10)))
+const expiryUnits = Array.from(Buffer.from(EXPIRY_PREFIX.padEnd(18)))
 
-export const expiryRow = (expiresAtMs: number, number: TimerNumber): RowKey =>
-  EXPIRY_PREFIX + numberUnits(expiresAtMs) + numberUnits(number)
+export function timerRow(number: TimerNumber): RowKey {
+  putNumber(timerUnits, 2, number)
+  return String.fromCharCode.apply(undefined, timerUnits)
+}
+
+export function expiryRow(expiresAtMs: number, number: TimerNumber): RowKey {
+  putNumber(expiryUnits, 2, expiresAtMs)
+  putNumber(expiryUnits, 10, number)
+  return String.fromCharCode.apply(undefined, expiryUnits)
+}
+
+/** Writes 8 bytes, big-endian, so that the rows sort like the numbers. */
+function putNumber(units: number[], from: number, number: number): void {
+  const high = Math.floor(number / 2 ** 32)
+  for (let nth = 0, shift = 24; nth < 4; nth++, shift -= 8) {
+    units[from + nth] = (high >>> shift) & 0xff
+    units[from + 4 + nth] = (number >>> shift) & 0xff
+  }
+}
 
 export const numberOfTimerRow = (row: RowKey): TimerNumber => numberAt(row, row.length - 8)
 export const timeOfExpiryRow = (row: RowKey): number => numberAt(row, EXPIRY_PREFIX.length)
