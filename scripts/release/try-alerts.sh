@@ -189,8 +189,9 @@ auth() { node "$root/dist/cli/quorate.cjs" auth "$@" --endpoints 127.0.0.1:18780
 auth init --output admin.token
 auth account shop --token-file admin.token
 auth token shop --ttl 3m --output shop.token --token-file admin.token
-say "a disk is full"
-head -c 350M /dev/zero >full/fill
+say "a disk is full, and a key cannot expire"
+curl -sSf -H "Authorization: Bearer $(<admin.token)" -X PUT 'http://127.0.0.1:18780/v1/kv/login?ttl=30s' >/dev/null
+head -c 450M /dev/zero >full/fill
 say "a purge lacks the space to rewrite the state"
 curl -sSf -H "Authorization: Bearer $(<admin.token)" --json '{"key":"secret"}' http://127.0.0.1:18780/v1/purge >/dev/null
 say "disks are slow"

@@ -70,7 +70,7 @@ export const OVERLOAD_LIMITS = {
   'table-memory': {
     what: 'memory for leases, locks and sessions',
     detail: `The store has too many leases, locks or sessions for the memory of its nodes. Retry later, or ${MORE_MEMORY}.`,
-    remedy: `use fewer leases and keys with a TTL, or ${MORE_MEMORY}`,
+    remedy: `use fewer leases, or ${MORE_MEMORY}`,
     needsRestart: true,
   },
 

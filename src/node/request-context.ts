@@ -55,7 +55,15 @@ export interface RequestTarget {
   readonly node: UnguardedNode
   readonly services: Pick<
     NodeServices,
-    'reads' | 'contendedKeys' | 'listings' | 'watches' | 'locks' | 'inspect' | 'coordination' | 'diagnostics'
+    | 'reads'
+    | 'contendedKeys'
+    | 'listings'
+    | 'watches'
+    | 'locks'
+    | 'inspect'
+    | 'readTimer'
+    | 'coordination'
+    | 'diagnostics'
   >
   readonly open: OpenRequests
   /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
@@ -166,9 +174,11 @@ export class RequestContext implements facade.NodeWithValues {
     const client = this.#client
     const author = client.author()
     const findMissing = (): RequiredPermission | undefined =>
-      missingForRenewal(client, author, this.#services.coordination, command.lease)
+      missingForRenewal(client, author, this.#services.coordination.leaseContents(command.lease))
     const propose = (withinMs: number): void =>
       this.#node.write(scopedToAccount(author, command), withinMs, done, author)
+    // Apply checks the renewal of a timer. Waiting for its key here would let later writes overtake it.
+    if (!client.isEnforced) this.#countTimerRenewal(author, command.lease)
     const suspected = findMissing()
     // In permissive mode, `passes` only counts the missing permission.
     if (suspected === undefined || client.passes([suspected])) return propose(timeoutMs)
@@ -178,6 +188,15 @@ export class RequestContext implements facade.NodeWithValues {
       const rejection = client.decide(missing === undefined ? [] : [missing])
       if (rejection === undefined) propose(halfMs)
       else done(rejection)
+    })
+  }
+
+  /** In permissive mode, counts the permission that the renewal would lack. */
+  #countTimerRenewal(author: WriteAuthor, lease: LeaseId): void {
+    this.#services.readTimer(lease, (timer) => {
+      if (timer === undefined || timer instanceof QuorateError) return
+      const missing = missingForRenewal(this.#client, author, { ...timer, keys: [timer.key], contender: undefined })
+      if (missing !== undefined) this.#client.passes([missing])
     })
   }
 

@@ -231,7 +231,7 @@ export class TestCluster implements AsyncDisposable {
   #healthyLeaders(): LeaseSource | undefined {
     const leaders = [...this.#stores.values()].map((store) => store.#healthyLeader())
     if (leaders.includes(undefined) || this.#clientNetwork.hasSilentConnection) return undefined
-    return { leasesDueWithin: (ms) => leaders.flatMap((leader) => leader!.leasesDueWithin(ms)) }
+    return { hasExpiryWithin: (ms, renewed) => leaders.some((leader) => leader!.hasExpiryWithin(ms, renewed)) }
   }
 
   /** Returns the leader, or undefined if there is none or if a node may delay the requests that it accepts. */

@@ -5,6 +5,7 @@ import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { SINCE } from '../../src/api/replay-rules.ts'
 import type { Command } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
+import { timerId } from '../../src/kv/tables/timer-rows.ts'
 import { put, Replica } from './replica.ts'
 
 const LEASE = '0000000000000001'
@@ -108,6 +109,44 @@ describe('removing a lease with keys', () => {
     expect(as('shop', { op: 'lease-revoke', lease: LEASE })).toMatchObject(refused('foreign-lease'))
     // The node does this when a caller has disconnected.
     expect(as('shop', { op: 'unlock', kind: 'lock', name: 'web/l', token: 1 })).toMatchObject({ kind: 'unlocked' })
+  })
+})
+
+describe('the timer of a key', () => {
+  const lease = timerId(1)
+  const [renew, revoke] = [
+    { op: 'lease-keep-alive', lease },
+    { op: 'lease-revoke', lease },
+  ] as const
+  const other: AuthChange = { kind: 'account', name: 'other', account: { roles: ['web'] } }
+
+  test('can be used only by its owner, while that account may write the key', () => {
+    begin(other, enforce)
+    as('shop', put('web/a', '', { ttlMs: 60_000 }))
+    for (const command of [renew, revoke, put('web/b', '', { lease })])
+      expect(as('other', command)).toMatchObject(refused('foreign-lease'))
+    expect(as('other', put('web/a', 'kept', { lease }))).toMatchObject({ kind: 'put' })
+    change({ kind: 'role', name: 'web', role: { grants: [], cluster: [] } })
+    for (const command of [renew, revoke]) expect(as('shop', command)).toMatchObject(refused('foreign-lease'))
+    change({ kind: 'role', name: 'web', role: WEB })
+    expect(as('shop', renew)).toMatchObject({ kind: 'lease', ttlMs: 60_000 })
+    expect(as('shop', revoke)).toMatchObject({ kind: 'lease-revoked', count: 1 })
+  })
+
+  test('can be renewed with permission on one key while it is shared, like any lease', () => {
+    begin(enforce)
+    as('shop', put('web/a', '', { ttlMs: 60_000 }))
+    as('admin', put('secret', '', { lease }))
+    expect(as('shop', renew)).toMatchObject({ kind: 'lease' })
+  })
+
+  test('without an owner belongs to the first account that renews it', () => {
+    replica.do(put('web/a', '', { ttlMs: 60_000 }))
+    begin(other, enforce)
+    expect(as('guest', renew)).toMatchObject(refused('foreign-lease'))
+    expect(as('shop', renew)).toMatchObject({ kind: 'lease' })
+    replica.restart()
+    expect(as('other', renew)).toMatchObject(refused('foreign-lease'))
   })
 })
 

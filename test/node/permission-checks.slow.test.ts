@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { PermissionSet } from '../../src/api/permission-set.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
+import { timerId } from '../../src/kv/tables/timer-rows.ts'
 import { Listings } from '../../src/node/reads/listings.ts'
 import { Reads } from '../../src/node/reads/reads.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
@@ -142,6 +143,23 @@ describe('a renewal', () => {
     expect(report.missing).toMatchObject(missing.map((row) => ({ account: 'shop', count: 1, ...row })))
     await change({ kind: 'mode', mode: 'enforce' })
     expect((await renew()) === 'renewed').toBe(missing.length === 0)
+  })
+
+  it.each([
+    ['a key that it may not write', () => asShop({ ...put('a'), ttlMs: 60_000 }), [{ needs: 'write', on: 'a' }]],
+    ['a key that it may write', () => asShop({ ...put('b'), ttlMs: 60_000 }), []],
+    ["another account's key", () => asAdmin({ ...put('b'), ttlMs: 60_000 }), [{ needs: 'cluster', on: 'admin' }]],
+  ])('of the timer of %s is reported in the same way', async (_, create, missing) => {
+    await cluster.settled(cluster.node(leader).raiseClusterVersion(undefined, []))
+    await change({ kind: 'mode', mode: 'permissive' })
+    await create()
+    await change(role('b', 'write'))
+    const renewTimer = async () => (await asShop({ op: 'lease-keep-alive', lease: timerId(1) })).kind
+    expect(await renewTimer()).toBe('lease')
+    const report = cluster.node(follower).nodeFor(credentialsOf('admin')).permissions()
+    expect(report.missing).toMatchObject(missing.map((row) => ({ account: 'shop', count: 1, ...row })))
+    await change({ kind: 'mode', mode: 'enforce' })
+    expect(await renewTimer()).toBe(missing.length === 0 ? 'lease' : 'refused')
   })
 
   it('is proposed if its denial cannot be confirmed', async () => {

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
+import { timerId } from '../../src/kv/tables/timer-rows.ts'
 import { ReadOnlyOrder } from '../../src/node/writes/read-only-order.ts'
 import { writesBefore } from '../../src/node/writes/release-order.ts'
 import { deletion, put, Replica } from '../kv/replica.ts'
@@ -72,6 +73,16 @@ const queued = (command, arrival = 0, state = 'waiting', connection?) => ({
   arrival,
   state,
   author: { connection },
+})
+
+it('the revocation of a timer waits for the unsent writes of any key, because its own key is on disk', () => {
+  const replica = started()
+  replica.do(put('login', '', { ttlMs: 60_000 }))
+  const [write, renewal] = [queued(deletion('login')), queued({ op: 'lease-keep-alive', lease: OTHER })]
+  const awaited = (lease) =>
+    writesBefore({ op: 'lease-revoke', lease }, replica.coordination, { outstanding: () => [write, renewal] })
+  expect(awaited(timerId(1))).toEqual([write])
+  expect(awaited(timerId(2))).toEqual([])
 })
 
 describe.each(RELEASES)('%j', (release) => {

@@ -1,9 +1,8 @@
 // Decides whether an account may still renew its own lease. A lease that it may not renew must expire instead of being
 // revoked, because its holder relies on the TTL of the last renewal.
-import type { LeaseId } from '../../api/commands.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { locking, onCluster, type RequiredPermission } from '../../api/required-permissions.ts'
-import type { CoordinationState } from '../../kv/index.ts'
+import type { LeaseContents } from '../../kv/index.ts'
 import type { WriteAuthor } from '../writes/pending-write.ts'
 import type { GuardedClient } from './guarded-client.ts'
 
@@ -11,12 +10,9 @@ import type { GuardedClient } from './guarded-client.ts'
 export function missingForRenewal(
   client: GuardedClient,
   { account }: WriteAuthor,
-  state: CoordinationState,
-  id: LeaseId,
+  lease: LeaseContents | undefined,
 ): RequiredPermission | undefined {
-  if (client.isFree) return undefined
-  const lease = state.leaseContents(id)
-  if (lease === undefined) return undefined
+  if (client.isFree || lease === undefined) return undefined
   if (lease.account !== account) {
     // Apply decides about a lease that is unowned or another account's, but it cannot report what it would reject.
     if (client.isEnforced || client.isAdmin) return undefined

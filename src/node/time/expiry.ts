@@ -32,12 +32,16 @@ export const STAMP_EVERY_MS = 5_000
  */
 const FIRST_STAMP_MS = 100
 
+/** No timer expires before this cluster time. It is 0 until the node has read the first one. */
+export const nextTimerMs = ({ timerTotals }: CoordinationState, { timers }: StateStore): number =>
+  timerTotals.count === 0 ? Infinity : timers.nextExpiryMs
+
 /** The next cluster time that the log must reach, for a lease, a timer, a session or a token. */
-export function nextDeadlineMs(coordination: CoordinationState, { meta, timers }: StateStore): number | undefined {
+export function nextDeadlineMs(coordination: CoordinationState, store: StateStore): number | undefined {
   const nextMs = Math.min(
     coordination.nextExpiryMs ?? Infinity,
-    coordination.timerTotals.count === 0 ? Infinity : timers.nextExpiryMs,
-    coordination.auth.nextExpiryAfter(meta.clusterTimeMs) ?? Infinity,
+    nextTimerMs(coordination, store),
+    coordination.auth.nextExpiryAfter(store.meta.clusterTimeMs) ?? Infinity,
   )
   return nextMs === Infinity ? undefined : nextMs
 }

@@ -8,7 +8,7 @@ import type { ExpiryPort } from './expiry.ts'
 
 /**
  * The timers of one proposal. It has the minimum, which takes about 10 ms to apply, and one more for each timer that
- * was created since the last proposal. Expiry therefore keeps up with the writes however busy the cluster is.
+ * was created since the last check. Expiry therefore keeps up with the writes however busy the cluster is.
  */
 const PROPOSED = { min: 250, max: 10_000 }
 /** Unless there is a backlog, the index is scanned at most this often. Keys that expire meanwhile share a revision. */
@@ -28,7 +28,7 @@ export class TimerExpirer {
   #isBusy = false
   #proposedIndex: LogIndex = 0
   #nextScanMs = 0
-  /** The number of the latest timer at the last scan. */
+  /** The number of the latest timer at the last check. */
   #lastNumber = Infinity
   #nextRefreshMs = 0
 
@@ -42,10 +42,10 @@ export class TimerExpirer {
   check(): void {
     const { store, isTransferring, isDiskFull, appliedIndex } = this.#port
     if (!this.#mayScan(this.#nextScanMs) || isTransferring || isDiskFull || appliedIndex < this.#proposedIndex) return
-    if (store.timers.nextExpiryMs > this.#port.clusterTimeMs) return
     const { lastNumber } = this.#port.coordination.timerTotals
     const max = Math.min(PROPOSED.min + Math.max(0, lastNumber - this.#lastNumber), PROPOSED.max)
     this.#lastNumber = lastNumber
+    if (store.timers.nextExpiryMs > this.#port.clusterTimeMs) return
     void this.#scan(max).then((first) => this.#propose(first, max))
   }
 

@@ -5,11 +5,14 @@ import { LeaseRequest } from '../../../src/server/etcd/messages.ts'
 import { bytes, frame, openNode } from './harness.ts'
 
 let etcd
+let port
 const lease = (name, request = {}) => etcd.call(`Lease/Lease${name}`, request)
 const NOT_FOUND = { code: 5, message: 'etcdserver: requested lease not found' }
 
 beforeAll(async () => {
-  etcd = (await openNode()).open()
+  const node = await openNode()
+  etcd = node.open()
+  port = node.port
 })
 
 it("grants a lease with an id that fits a JSON number, or with the client's id", async () => {
@@ -68,4 +71,19 @@ it('responds to every renewal of a long backlog in order, with few log entries',
   expect(stream.heard.map(({ ID }) => ID)).toEqual(sent)
   expect(stream.heard.every(({ TTL }) => TTL === 600)).toBe(true)
   expect((await index()) - before).toBeLessThan(100)
+})
+
+it('treats the TTL of a key as a lease, but does not list it', async () => {
+  await fetch(`http://127.0.0.1:${port}/v1/kv/timed?ttl=1h`, { method: 'PUT', body: 'old' })
+  const [key, missing] = [bytes('timed'), bytes('missing')]
+  const ID = (await etcd.call('KV/Range', { key })).kvs[0].lease
+  await etcd.call('KV/Put', { key, value: bytes('new'), ignore_lease: true })
+  await etcd.call('KV/Put', { key, lease: ID, ignore_value: true })
+  await expect(etcd.call('KV/Put', { key: missing, lease: ID, ignore_value: true })).rejects.toThrow('key not found')
+  expect(await lease('TimeToLive', { ID, keys: true })).toMatchObject({ grantedTTL: 3_600, keys: [key] })
+  expect((await lease('Leases')).leases).not.toContainEqual({ ID })
+  await expect(lease('Grant', { TTL: 30, ID })).rejects.toThrow('lease already exists')
+  await lease('Revoke', { ID })
+  expect((await etcd.call('KV/Range', { key })).count).toBe(0)
+  await expect(etcd.call('KV/Put', { key: missing, lease: ID, ignore_value: true })).rejects.toMatchObject(NOT_FOUND)
 })
