@@ -1,5 +1,5 @@
 // Builds the log entries that turn a restored state into the initial state of a new single-voter cluster.
-import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
+import { CLUSTER_VERSION_MIN } from '../api/cluster-version.ts'
 import { encodeCommand, encodeEntry } from '../api/codec/command-codec.ts'
 import { AUTH_LIMITS, type AuthChange } from '../api/auth.ts'
 import type { Command } from '../api/commands.ts'
@@ -37,7 +37,6 @@ export function firstNumber({ revision, lastToken }: Pick<KvMeta, 'revision' | '
 /**
  * @param auth Account and token changes to apply as part of the restore.
  * @param catalog Replaces the catalog of stores.
- * @param version The lowest cluster version of the result.
  */
 export function bootstrapEntries(
   before: KvMeta,
@@ -46,12 +45,12 @@ export function bootstrapEntries(
   nowMs: number,
   auth: readonly AuthChange[],
   catalog?: StoreCatalog,
-  version = CLUSTER_VERSION_MAX,
 ): LogEntry[] {
   const number = firstNumber(before, nowMs)
   const normal = (command: Command): EntryContent => ({ kind: 'normal', data: payloadOf(before, member, command) })
   const parts: EntryContent[] = [
-    normal({ op: 'raise-version', version }),
+    // A higher version would finish an upgrade, and prevent a rollback. A state that has one keeps it.
+    normal({ op: 'raise-version', version: CLUSTER_VERSION_MIN }),
     { kind: 'configuration', data: encodeConfiguration(singleVoterConfiguration(member, instanceId)) },
     normal({ op: 'begin-life', revision: number, token: number }),
   ]

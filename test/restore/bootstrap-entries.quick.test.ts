@@ -4,6 +4,8 @@ import pino from 'pino'
 import { expect, it } from 'vitest'
 import { systemClock } from '../../src/system-clock.ts'
 import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../src/api/cluster-version.ts'
+import { encodeCommand, encodeEntry } from '../../src/api/codec/command-codec.ts'
+import { ByteWriter } from '../../src/lib/bytes.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { EMPTY_CATALOG } from '../../src/api/stores.ts'
 import { firstNumber, newAdministrator, bootstrapEntries } from '../../src/restore/bootstrap-entries.ts'
@@ -98,12 +100,20 @@ it('an admin token enforces accounts although the catalog lists a store without 
 })
 
 it.each([
-  ['main gets the latest cluster version', false, CLUSTER_VERSION_MAX],
-  ['store gets the minimum cluster version, which every member supports', true, CLUSTER_VERSION_MIN],
-])('a restored %s', async (_, isStore, version) => {
-  const node = { dataDir: temporaryDirectory(), name: 'n1', peer: '127.0.0.1:1', isStore }
-  const staging = await StagingDirectory.open({ ...node, clock: systemClock, logger: pino({ level: 'silent' }) })
-  const states = await staging.openStates()
-  await staging.finish(states, new Replay(states.current, systemClock))
-  expect(states.current.meta.clusterVersion).toBe(version)
+  [1, CLUSTER_VERSION_MIN],
+  [CLUSTER_VERSION_MIN, CLUSTER_VERSION_MIN],
+  [CLUSTER_VERSION_MAX, CLUSTER_VERSION_MAX],
+])('main or a store at cluster version %i is restored at version %i', async (version, expected) => {
+  for (const isStore of [false, true]) {
+    const node = { dataDir: temporaryDirectory(), name: 'n1', peer: '127.0.0.1:1', isStore }
+    const staging = await StagingDirectory.open({ ...node, clock: systemClock, logger: pino({ level: 'silent' }) })
+    const states = await staging.openStates()
+    const replay = new Replay(states.current, systemClock)
+    const body = new ByteWriter()
+    encodeCommand(body, { op: 'raise-version', version })
+    const groups = [{ tag: { member: '0000000000000001', boot: 0, number: 0 }, body: body.finish() }]
+    await replay.apply([{ term: 1, index: 1, kind: 'normal', data: encodeEntry({ clusterTimeMs: 0, groups }) }])
+    await staging.finish(states, replay)
+    expect(states.current.meta.clusterVersion).toBe(expected)
+  }
 })

@@ -1,10 +1,11 @@
 // The backups of every release can be restored and continued. Release 0.1.0 had none.
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
 import { run } from '../../cli/data-harness.ts'
 import { directoryWith } from '../../mapreduce/temp-directory.ts'
 import { LOCAL, RealCluster, until } from '../../support/real-cluster.ts'
-import { contentOf, RELEASES, savedContent, unpackData } from '../../support/releases.ts'
+import { contentOf, LAST_RELEASE, RELEASES, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
 
 async function quorate(...args) {
   const { stdout, stderr, exitCode = 0 } = await run(args)
@@ -13,7 +14,7 @@ async function quorate(...args) {
 }
 
 async function start(options) {
-  const cluster = await RealCluster.start({ ...options, bin: LOCAL })
+  const cluster = await RealCluster.start({ bin: LOCAL, ...options })
   onTestFinished(() => cluster.close())
   return cluster.nodes[0]
 }
@@ -37,6 +38,7 @@ describe.each(RELEASES.slice(1))('release %s', (release) => {
     const { now, history } = await savedContent(release, content)
     const read = async (path) => JSON.parse((await node.http('GET', path)).text, withoutTimes)
     expect(await read('/v1/kv')).toMatchObject({ entries: now.entries })
+    expect(await read('/v1/cluster')).toMatchObject({ clusterVersion: CLUSTER_VERSION_MIN })
     if (history !== undefined) expect((await read('/v1/history?key=noted')).changes).toEqual(history[1])
   })
 
@@ -54,6 +56,24 @@ describe.each(RELEASES.slice(1))('release %s', (release) => {
     expect(await list()).toMatchObject([{ bases: expect.arrayContaining(before.bases) }])
     await quorate('backup', 'verify', backups, '--key-file', key)
   })
+})
+
+it.each([
+  ['backed-up', 'manual.backup', []],
+  ['one-killed', 'n1', ['--accept-loss']],
+])(`a cluster that is restored from %s/%s can return to ${LAST_RELEASE}`, async (name, source, flags) => {
+  const folder = join(directoryWith(), 'saved')
+  await unpackData(LAST_RELEASE, name, folder)
+  const dataDir = join(folder, 'restored')
+  await quorate('restore', join(folder, source), ...flags, '--data-dir', dataDir, '--name', 'n1', '--copy')
+  const node = await start({ nodes: 1, dataDir: () => dataDir })
+  await node.stop()
+
+  node.bin = await unpackRelease(LAST_RELEASE, directoryWith())
+  await node.start().ready()
+  const { now } = await savedContent(LAST_RELEASE, 'one-killed')
+  expect(JSON.parse((await node.http('GET', '/v1/kv')).text, withoutTimes)).toMatchObject({ entries: now.entries })
+  expect((await node.http('PUT', '/v1/kv/returned', 'x')).status).toBe(201)
 })
 
 const withoutTimes = (name, value) => (name === 'ttlMs' ? undefined : value)
