@@ -125,7 +125,7 @@ serve small/n1 18730 $troubled "${options[@]}"; first=$pid
 serve n2 18740 $troubled "${options[@]}"; second=$pid
 dist=$work/wrong serve n3 18750 $troubled "${options[@]}"; third=$pid
 
-# Data whose bucket never responds, and a certificate that has expired.
+# Data whose upgrade is not finished and whose bucket never responds, and a certificate that has expired.
 mkdir old && tar -xzf "$root/test/system/compatibility/0.1.0/one-killed.tgz" -C old
 AWS_ACCESS_KEY_ID=trial AWS_SECRET_ACCESS_KEY=trial serve old/n1 18760 n1=127.0.0.1:18761 --cluster-token released \
   --history-age 8760h --log-segment-size 4MiB --backup-to s3://missing --backup-endpoint http://127.0.0.1:18769
@@ -206,6 +206,5 @@ sleep 75
 for job in full troubled; do
   has_result "ALERTS{alertname='QuorateWritesFail',alertstate='firing',job='$job'}" || fail "failing writes are hidden in the job $job"
 done
-# No cluster can stay below the newest version, so only alerts-test.yaml covers an unfinished upgrade.
-diff <(raised) <(grep -o 'alert: .*' alerts.yaml | cut -d' ' -f2 | grep -v QuorateUpgradeUnfinished | sort) || fail "not all alerts were raised (>)"
+diff <(raised) <(grep -o 'alert: .*' alerts.yaml | cut -d' ' -f2 | sort) || fail "not all alerts were raised (>)"
 say "each alert was raised by its cause"

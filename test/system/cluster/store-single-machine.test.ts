@@ -4,7 +4,7 @@ import { mkdtemp, rm, statfs, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
 import { BIN } from '../../support/real-cluster.ts'
 import { unpackData } from '../../support/releases.ts'
 import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
@@ -34,8 +34,8 @@ async function expectRejected(options, error): Promise<void> {
 it('with fewer than three machines, a store is created only on an explicit machine', async () => {
   await expectRejected({}, { code: 'CONFLICT', detail: expect.stringContaining('--on') })
   const store = await cluster.createStore('orders', { on: ['n1'] })
-  // The rejected requests have used up no port.
-  expect(store).toMatchObject({ offset: 100, tolerance: 0, clusterVersion: CLUSTER_VERSION_MAX })
+  // The rejected requests have used up no port. The store has the version of main, whose upgrade is not finished.
+  expect(store).toMatchObject({ offset: 100, tolerance: 0, clusterVersion: CLUSTER_VERSION_MIN })
 })
 
 it('all stores on a full disk reject writes and serve reads', async (context) => {

@@ -53,10 +53,28 @@ describe(`release ${LAST_RELEASE}`, () => {
       const before = load.acknowledgedCount
       await until(`writes succeed under ${leader.name}`, () => load.acknowledgedCount > before + 20)
     }
+    expect((await finish(n1)).json).toMatchObject({ code: 'CONFLICT', detail: expect.stringContaining(LAST_RELEASE) })
     for (const node of [n2, n3]) await replace(node, BIN)
-    expect((await finish(n1)).json).toEqual({ clusterVersion: CLUSTER_VERSION_MAX })
+    expect(await versionOf(n1)).toBe(CLUSTER_VERSION_MIN)
     for (const node of cluster.nodes) await replace(node, oldBin)
     await expectIntact(load)
+  })
+
+  it('cannot open a directory whose upgrade was finished by --upgrade auto, and leaves it intact', async () => {
+    cluster = await open(LAST_RELEASE, 'one-killed')
+    const [n1] = cluster.nodes
+    await n1.start(['--upgrade', 'auto']).ready()
+    await until('the upgrade is finished', async () => (await versionOf(n1)) === CLUSTER_VERSION_MAX)
+    await n1.stop('SIGTERM')
+
+    n1.bin = await lastRelease()
+    expect(await n1.start().exit()).toBe(1)
+    expect(n1.output).toContain('written by a newer release')
+
+    n1.bin = BIN
+    await n1.start().ready()
+    const { now } = await savedContent(LAST_RELEASE, 'one-killed')
+    expect((await contentOf(n1)).now.entries).toEqual(now.entries)
   })
 
   it('serves waiters with a long TTL before, during and after the upgrade', async () => {
