@@ -2,7 +2,7 @@
 // finishes the upgrade. At full size, these keys fill the table of leases.
 import { expect, it, onTestFinished } from 'vitest'
 import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
-import { Client } from '../../../src/client/index.ts'
+import { Client, op } from '../../../src/client/index.ts'
 import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { run } from '../../cli/data-harness.ts'
 import { directoryWith } from '../../mapreduce/temp-directory.ts'
@@ -20,19 +20,22 @@ const PUTS_PER_TXN = 100
 async function fill(client, count) {
   for (let first = 0; first < count; first += PUTS_PER_TXN) {
     const length = Math.min(PUTS_PER_TXN, count - first)
-    const puts = Array.from({ length }, (_, at) => ({ put: { key: `day/${first + at}`, value: 'x', ttl: '24h' } }))
-    await client.txnDocument({ then: puts })
+    const puts = Array.from({ length }, (_, at) => op.put(`day/${first + at}`, 'x', { ttlMs: DAY_MS }))
+    await client
+      .txn()
+      .then(...puts)
+      .commit()
   }
 }
 
 /** Renews a lease until the returned function is called. That function rejects if a renewal has failed. */
 function keepAlive(client, lease) {
-  let isRunning = true
+  const stopped = new AbortController()
   const renewals = (async () => {
-    while (isRunning) await Promise.all([client.keepLeaseAlive(lease), pauseFor(500)])
+    while (!stopped.signal.aborted) await Promise.all([client.keepLeaseAlive(lease), pauseFor(500)])
   })()
   return () => {
-    isRunning = false
+    stopped.abort()
     return renewals
   }
 }
