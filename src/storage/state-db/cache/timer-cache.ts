@@ -19,7 +19,7 @@ export class TimerCache {
   /** Untouched memory costs nothing, so a store without timers does not pay for this cache. */
   constructor(bytes: number) {
     this.#ring = Buffer.allocUnsafeSlow(Math.ceil(bytes))
-    this.#slots = new Float64Array(Math.ceil(bytes / BYTES_PER_SLOT))
+    this.#slots = new Float64Array(Math.max(1, Math.ceil(bytes / BYTES_PER_SLOT)))
   }
 
   get sizeBytes(): number {
