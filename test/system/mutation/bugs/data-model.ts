@@ -120,7 +120,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A33',
     what: 'a put renews the lease of a value that another write has changed',
-    patches: [src('kv/execution/key-commands.ts', "if (lease !== '') this.#leases.forgetValue(lease)", '')],
+    patches: [src('kv/execution/key-commands.ts', 'this.#leases.forgetValue(lease)', '')],
     suites: ['test/kv/value-rules.test.ts'],
   },
   {
