@@ -143,6 +143,7 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
   ],
   'Leases, locks, elections': [
     ['TTL', `1 ms to ${time(WIRE.ttlMsMax)}`, '`BAD_PARAMETER`; `BAD_REQUEST` in a JSON body'],
+    ['[keys with a TTL](#keys-with-a-ttl)', 'the disk', '`NO_SPACE`'],
     ['keys of one lease', count(KV.leaseKeysMax), '`LEASE_FULL`'],
     ['keys of all leases', `${count(KV.attachedKeysMax)}, with ${size(KV.attachedBytesMax)} of names`, '`LEASE_FULL`'],
     ['name of a lock or an election', size(WIRE.lockNameBytesMax), '`BAD_REQUEST`'],
@@ -280,7 +281,7 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
 const RESERVES = [
   [
     '`leases`',
-    `${count(KV.reservedLeases)} leases for each of four classes: locks, elections, granted leases of up to ${time(KV.shortLeaseMsMax)} (etcd sessions, semaphores), and longer ones. If you grant a lease for each key, use the last class. An existing key can still get a new TTL`,
+    `${count(KV.reservedLeases)} leases for each of four classes: locks, elections, granted leases of up to ${time(KV.shortLeaseMsMax)} (etcd sessions, semaphores), and longer ones. If you grant a lease for each key, use the last class. Keys can still get a TTL`,
   ],
   [
     'keys of all leases',

@@ -15,7 +15,7 @@ interface AlertRule {
 const TOPICS = {
   Cluster: /leader|election_timeout|term|tolerance|voters|member|index|snapshots|peer|digest|purge|stalled|recent/,
   Requests: /http|batch|write|read|watches|rejection|event_loop/,
-  Data: /revision|keys|deletion|retained|leases|sessions|tokens/,
+  Data: /revision|keys|deletion|retained|leases|ttl|sessions|tokens/,
   'Disk and memory': /log|state|disk|cache|memory/,
   'Backups, certificates and versions': /backup|tls|build|version/,
 }

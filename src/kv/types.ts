@@ -57,7 +57,7 @@ export interface KeyPointer {
 export type TimerNumber = number
 
 /** The lease of one key with a TTL, which is stored on disk. */
-export interface Timer {
+export interface KeyTimer {
   readonly key: KeyString
   readonly ttlMs: number
   readonly expiresAtMs: number
@@ -247,7 +247,7 @@ export interface KvState {
   /** The row as it was before this entry. Undefined unless the latest prefetch of rows included it. */
   row(key: RowKey): Uint8Array | undefined
   /** The timer as it was before this entry. Throws unless the latest prefetch of timers included it. */
-  timer(number: TimerNumber): Timer | undefined
+  timer(number: TimerNumber): KeyTimer | undefined
   /** Whether the entry has written so much that it must request a flush. */
   readonly isFull: boolean
   /** Allows the store to drop all prefetched keys and ranges. */
@@ -287,6 +287,16 @@ export interface ReadSet {
  * its writes. After a flush, the records of the written keys must be prefetched again.
  */
 export type StepRequest = ReadSet | 'pause' | 'flush'
+
+/** The entry that is being applied. */
+export interface ApplyContext {
+  readonly index: number
+  readonly clusterTimeMs: number
+  /** The cluster version before the entry. Released rules depend on it. */
+  readonly clusterVersion: number
+  /** The cluster version before the command, which an earlier command of the entry may have raised. */
+  readonly currentVersion: number
+}
 
 /** Term and index of an entry. */
 export interface AppliedId {

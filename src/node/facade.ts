@@ -547,7 +547,7 @@ export interface NodeOperations {
    * the `expiresAtMs` of its entry.
    */
   leaseTtlMs(lease: LeaseId, expiresAtMs?: number): number | undefined
-  /** Whether a key is attached to an existing lease. Call it when a write has completed, so that no entry is partly applied. */
+  /** Whether an existing lease has a key. Call it when a write has completed, so that no entry is partly applied. */
   leaseHasKeys(lease: LeaseId): boolean
   /** Whether the transactions that read this key first take turns at this node. */
   isContended(key: KeyString): boolean

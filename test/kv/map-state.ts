@@ -1,7 +1,7 @@
 // A KvState built on Maps that enforces its contract strictly: only prefetched data can be read. Tests control when it
 // removes compacted history.
 import { present } from '../../src/lib/assert.ts'
-import type { KeyString } from '../../src/lib/bytes.ts'
+import { ByteReader, type KeyString } from '../../src/lib/bytes.ts'
 import type {
   CountedRange,
   KeyChange,
@@ -14,11 +14,10 @@ import type {
   RevisionId,
   RowKey,
   StateRow,
-  Timer,
+  KeyTimer,
   TimerNumber,
 } from '../../src/kv/types.ts'
 import { readTimer, timerRow } from '../../src/kv/tables/timer-rows.ts'
-import { ByteReader } from '../../src/lib/bytes.ts'
 import { firstIndex } from '../../src/lib/first-index.ts'
 
 export class MapState implements KvState {
@@ -63,7 +62,7 @@ export class MapState implements KvState {
     return (this.#rowsBefore.has(key) ? this.#rowsBefore : this.#rows).get(key)
   }
 
-  timer(number: TimerNumber): Timer | undefined {
+  timer(number: TimerNumber): KeyTimer | undefined {
     if (!this.#fetchedTimers.has(number)) throw new Error(`timer ${number} was not fetched`)
     const row = this.#before(timerRow(number))
     return row && readTimer(new ByteReader(row))

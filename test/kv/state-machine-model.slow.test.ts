@@ -23,7 +23,7 @@ import {
   timerNumberOf,
 } from '../../src/kv/tables/timer-rows.ts'
 import { ByteReader } from '../../src/lib/bytes.ts'
-import type { KvMeta, Timer } from '../../src/kv/types.ts'
+import type { KvMeta } from '../../src/kv/types.ts'
 import { anyCommand, crowdedCommand, KEYS, LEASES, SESSIONS, timedCommand } from './command-samples.ts'
 import { Model } from './model.ts'
 import { Replica } from './replica.ts'
@@ -79,10 +79,10 @@ const timedLog = fc
     }),
     { minLength: 8, maxLength: 16 },
   )
-  .map(([first, ...rest]): Step[] => [
-    { ...first!, commands: [{ op: 'raise-version', version: 10 }, ...first!.commands] },
-    ...rest,
-  ])
+  .map((steps) => {
+    const commands = steps[0]!.commands.toSpliced(0, 0, { op: 'raise-version', version: 10 })
+    return steps.with(0, Object.assign({}, steps[0], { commands }))
+  })
 
 const log = fc.oneof(mixedLog, crowdedLog, timedLog)
 
@@ -142,9 +142,13 @@ function expectTimers(replica: Replica, model: Model): void {
   const timers = rows
     .filter(([row]) => row.startsWith(TIMER_PREFIX))
     .map(([row, value]) => ({ number: numberOfTimerRow(row), timer: readTimer(new ByteReader(value)) }))
-  const shown = ({ key, ttlMs }: Timer, expiresAtMs: number) => ({ key, ttlMs, expiresAtMs })
   expect(
-    new Map(timers.map(({ number, timer }) => [timerId(number), shown(timer, expiryOf(timer, timerTotals))])),
+    new Map(
+      timers.map(({ number, timer }) => [
+        timerId(number),
+        { key: timer.key, ttlMs: timer.ttlMs, expiresAtMs: expiryOf(timer, timerTotals) },
+      ]),
+    ),
   ).toEqual(model.timers)
   expect(expiryRowsOf(replica)).toEqual(timers.map(({ number, timer }) => expiryRow(timer.expiresAtMs, number)).sort())
   expect(timerTotals.count).toBe(timers.length)

@@ -12,6 +12,7 @@ const times = (length, create) => Array.from({ length }, (_, nth) => create(nth)
 const raise = (version) => ({ op: 'raise-version', version })
 const outcomes = (commands) => replica.entry(commands).map((result) => result.reason ?? result.kind)
 const counts = () => ({ leases: replica.coordination.leaseCount, timers: replica.coordination.timerTotals.count })
+const hex = (text) => Buffer.from(text, 'latin1').toString('hex')
 const txn = (...success) => ({ op: 'txn', compares: [], success, failure: [] })
 
 let replica
@@ -34,7 +35,6 @@ test('an id is a safe integer, and never that of another private lease', () => {
 test('the rows have the documented format', () => {
   replica.do(raise(SINCE.timers))
   replica.entry([put('a', '', { ttlMs: 60_000 })], 1_000)
-  const hex = (text) => Buffer.from(text, 'latin1').toString('hex')
   expect([...replica.state.rows()].map(([row, value]) => [hex(row), value.toString('hex')])).toEqual([
     ['7345', expect.stringMatching(/^0101[0-9a-f]{16}00$/)],
     ['7465000000000000ee480000000000000001', ''],

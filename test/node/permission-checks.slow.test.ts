@@ -98,6 +98,8 @@ async function renew(op = 'lease-keep-alive') {
   return outcome.code ?? outcome.reason ?? 'renewed'
 }
 
+const renewTimer = async () => (await asShop({ op: 'lease-keep-alive', lease: timerId(1) })).kind
+
 async function leaseWith(keys) {
   await asShop({ op: 'lease-grant', lease: LEASE, ttlMs: 60_000 })
   for (const key of keys) await asShop(put(key, LEASE))
@@ -154,7 +156,6 @@ describe('a renewal', () => {
     await change({ kind: 'mode', mode: 'permissive' })
     await create()
     await change(role('b', 'write'))
-    const renewTimer = async () => (await asShop({ op: 'lease-keep-alive', lease: timerId(1) })).kind
     expect(await renewTimer()).toBe('lease')
     const report = cluster.node(follower).nodeFor(credentialsOf('admin')).permissions()
     expect(report.missing).toMatchObject(missing.map((row) => ({ account: 'shop', count: 1, ...row })))

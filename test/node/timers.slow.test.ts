@@ -93,7 +93,7 @@ it('expiry keeps up with writes that fill larger entries than its own', async ()
   cluster.latencyMs = 100
   putMany('early', 4_000, TTL_MS)
   await cluster.advance(TTL_MS)
-  // Each round trip has twice the keys of a smallest proposal. Without the writes, the backlog takes over three seconds.
+  // Each round trip has twice the keys of a smallest proposal. Such proposals would need over three seconds.
   for (let round = 0; round < 12; round++) {
     putMany(`late${round}`, 500, DAY_MS)
     await cluster.advance(200)

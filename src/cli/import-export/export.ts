@@ -109,7 +109,7 @@ async function exportTo(
   return end
 }
 
-/** An import needs the TTL, but entries do not include it when they are read at a past revision or after a reconnect. */
+/** An import needs the TTL, but entries lack it when they are read at a past revision or after a reconnect. */
 async function linesOf(entries: readonly Entry[], ttls: RemainingTtls): Promise<string> {
   const lacking = entries.filter(({ lease, ttlMs }) => lease !== undefined && ttlMs === undefined)
   const found = new Map(await Promise.all(lacking.map(async (entry) => [entry, await ttls.of(entry)] as const)))

@@ -20,7 +20,7 @@ import {
   timerNumberOf,
   timerRow,
 } from '../tables/timer-rows.ts'
-import type { KvState, Timer, TimerNumber, TimerTotals } from '../types.ts'
+import type { KvState, KeyTimer, TimerNumber, TimerTotals } from '../types.ts'
 import { readsOfTimers } from './read-plan.ts'
 import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 
@@ -29,7 +29,7 @@ export const timerOfLease = (lease: LeaseRecord | undefined): TimerNumber | unde
   lease?.isPrivate === true ? timerNumberOf(lease.id) : undefined
 
 /** The TTL of a timer never changes. */
-const isSame = (a: Timer | undefined, b: Timer | undefined): boolean =>
+const isSame = (a: KeyTimer | undefined, b: KeyTimer | undefined): boolean =>
   a?.expiresAtMs === b?.expiresAtMs && a?.account === b?.account && a?.key === b?.key
 
 export class EntryTimers {
@@ -39,7 +39,7 @@ export class EntryTimers {
   #totals: TimerTotals
   #lastNumber: TimerNumber
   /** The timers that this entry has created, changed or removed. */
-  readonly #changed = new Map<TimerNumber, Timer | undefined>()
+  readonly #changed = new Map<TimerNumber, KeyTimer | undefined>()
   /** The timers whose leases the current command may have left in the table. */
   readonly #unsettled: TimerNumber[] = []
 
@@ -151,11 +151,11 @@ export class EntryTimers {
     return Number(after !== undefined) - Number(before !== undefined)
   }
 
-  #find(number: TimerNumber): Timer | undefined {
+  #find(number: TimerNumber): KeyTimer | undefined {
     return this.#changed.has(number) ? this.#changed.get(number) : this.#stored(number)
   }
 
-  #stored(number: TimerNumber): Timer | undefined {
+  #stored(number: TimerNumber): KeyTimer | undefined {
     return number > this.#totals.lastNumber ? undefined : this.#state.timer(number)
   }
 }

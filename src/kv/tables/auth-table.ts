@@ -15,10 +15,9 @@ import type { RejectionReason } from '../../api/rejections.ts'
 import { NO_PERMISSIONS, PermissionSet } from '../../api/permission-set.ts'
 import { unreachable } from '../../lib/assert.ts'
 import { firstIndex } from '../../lib/first-index.ts'
-import type { ApplyContext } from '../execution/key-commands.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { authRow, decodeAuth, encodeAuth, rowOf, type AuthKind, type TableRow, type RowWriter } from './rows.ts'
-import type { AuthState, RowKey } from '../types.ts'
+import type { ApplyContext, AuthState, RowKey } from '../types.ts'
 
 /** `revision` is the log index of the latest change that revoked permissions. */
 interface Mode {

@@ -7,6 +7,7 @@ import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, hexWord, ownBytes, ty
 import { HashSum, type Hash64 } from '../../lib/hash.ts'
 import { rowHash } from '../digest.ts'
 import { PURGE_ROW_PREFIX } from '../history/purges.ts'
+import { TIMER_TOTALS_ROW } from './timer-rows.ts'
 import type { KvState, RowKey, StateRow } from '../types.ts'
 
 /** A row and its contribution to the digest. `share` is undefined while the row is not stored. */
@@ -114,7 +115,6 @@ const AUTH_KINDS = Object.keys(AUTH_PREFIX) as AuthKind[]
 export const authRow = (kind: AuthKind, name: string): RowKey => AUTH_PREFIX[kind] + name
 
 export const CATALOG_ROW: RowKey = 'sC'
-export const TIMER_TOTALS_ROW: RowKey = 'sE'
 
 /** The parts of a row's key. */
 export type ParsedRow =

@@ -11,7 +11,7 @@ import { SINCE } from '../../api/replay-rules.ts'
 import { ByteReader, ByteWriter, hexWord } from '../../lib/bytes.ts'
 import { hashToHex, ZERO_HASH } from '../../lib/hash.ts'
 import { KV_LIMITS } from '../limits.ts'
-import type { RowKey, Timer, TimerNumber, TimerTotals } from '../types.ts'
+import type { RowKey, KeyTimer, TimerNumber, TimerTotals } from '../types.ts'
 
 /** Shorter TTLs stay in memory while there is room, so that no backlog of timers can delay them. */
 export const isTimerTtl = (ttlMs: number, clusterVersion: number): boolean =>
@@ -35,6 +35,7 @@ export function timerNumberOf(id: LeaseId, lastNumber = Infinity): TimerNumber |
   return Number.isInteger(number) && number > 0 && number <= lastNumber ? number : undefined
 }
 
+export const TIMER_TOTALS_ROW: RowKey = 'sE'
 export const TIMER_PREFIX = 'tl'
 export const EXPIRY_PREFIX = 'te'
 
@@ -71,7 +72,7 @@ function numberAt(row: RowKey, from: number): number {
   return number
 }
 
-export const encodeTimer = ({ key, ttlMs, expiresAtMs, account }: Timer): Buffer =>
+export const encodeTimer = ({ key, ttlMs, expiresAtMs, account }: KeyTimer): Buffer =>
   new ByteWriter(16 + account.length + key.length)
     .varint(ttlMs)
     .varint(expiresAtMs)
@@ -80,7 +81,7 @@ export const encodeTimer = ({ key, ttlMs, expiresAtMs, account }: Timer): Buffer
     .latin1(key)
     .finish()
 
-export function readTimer(reader: ByteReader): Timer {
+export function readTimer(reader: ByteReader): KeyTimer {
   const ttlMs = reader.varint()
   const expiresAtMs = reader.varint()
   const account = reader.latin1(reader.varint())
@@ -88,7 +89,7 @@ export function readTimer(reader: ByteReader): Timer {
 }
 
 /** A restore restarts every TTL without rewriting the rows, so this may be later than the time in the row. */
-export const expiryOf = ({ expiresAtMs, ttlMs }: Timer, { restoredAtMs }: TimerTotals): number =>
+export const expiryOf = ({ expiresAtMs, ttlMs }: KeyTimer, { restoredAtMs }: TimerTotals): number =>
   Math.max(expiresAtMs, restoredAtMs + ttlMs)
 
 export const NO_TIMERS: TimerTotals = { lastNumber: 0, count: 0, digest: ZERO_HASH, restoredAtMs: 0 }

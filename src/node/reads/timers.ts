@@ -2,7 +2,7 @@
 import type { KeyEntry } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { expiryOf, timerNumberOf } from '../../kv/tables/timer-rows.ts'
-import type { CoordinationState, Timer, TimerNumber } from '../../kv/types.ts'
+import type { CoordinationState, KeyTimer, TimerNumber } from '../../kv/types.ts'
 import { stateUnreadable } from '../errors.ts'
 import type { StateStore } from '../ports.ts'
 
@@ -13,21 +13,25 @@ export interface TimerPort {
   readonly coordination: Pick<CoordinationState, 'timerTotals'>
 }
 
-/** Calls back synchronously if the timers are in memory. If a snapshot replaces the state, reads the new one. */
-export function readTimers(
+type Outcome = readonly (KeyTimer | undefined)[] | QuorateError
+
+/** Calls back synchronously if the timers are in memory. */
+export function readTimers(port: TimerPort, numbers: readonly TimerNumber[], done: (outcome: Outcome) => void): void {
+  const known = port.store.timers.known(numbers)
+  if (known === undefined) void readFromDisk(port, numbers, done)
+  else done(known)
+}
+
+async function readFromDisk(
   port: TimerPort,
   numbers: readonly TimerNumber[],
-  done: (outcome: readonly (Timer | undefined)[] | QuorateError) => void,
-): void {
+  done: (outcome: Outcome) => void,
+): Promise<void> {
   const { store } = port
-  const known = store.timers.known(numbers)
-  if (known !== undefined) return done(known)
-  // The store has either closed, or reports its failure through `onFailure`.
-  store.timers
-    .read(numbers)
-    .then(done, (error: unknown) =>
-      store === port.store ? done(stateUnreadable(error)) : readTimers(port, numbers, done),
-    )
+  // The store reports its own failure through `onFailure`. It also closes when a snapshot replaces it.
+  const outcome = await store.timers.read(numbers).catch(stateUnreadable)
+  if (store === port.store) done(outcome)
+  else readTimers(port, numbers, done)
 }
 
 /** Sets `expiresAtMs` in the entries that have a timer. Calls back synchronously if it needs no disk read. */

@@ -4,7 +4,7 @@ import type { ClientCommand, LeaseId } from '../../api/commands.ts'
 import { SINCE } from '../../api/replay-rules.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import { expiryOf } from '../../kv/tables/timer-rows.ts'
-import type { HeldLockState, LeaseFilter, LiveQueueEntry, Timer } from '../../kv/types.ts'
+import type { HeldLockState, LeaseFilter, LiveQueueEntry, KeyTimer } from '../../kv/types.ts'
 import type { AbandonedLock, NodeLeaseInfo, NodeLeaseSummary, CoordinationView, LockSummary } from '../facade.ts'
 import { possibleChains } from './lock-chains.ts'
 import type { LockTimes } from './lock-times.ts'
@@ -30,7 +30,7 @@ const infoOf = ({ lease, account, ttlMs, expiresAtMs, keys }: Lease, timeMs: num
   keys,
 })
 
-const leaseOfTimer = (lease: LeaseId, timer: Timer, { timerTotals }: CoordinationState): Lease => ({
+const leaseOfTimer = (lease: LeaseId, timer: KeyTimer, { timerTotals }: CoordinationState): Lease => ({
   lease,
   account: timer.account,
   ttlMs: timer.ttlMs,
@@ -56,7 +56,7 @@ export interface InspectedState {
   readonly timeMs: number
   readonly times: LockTimes
   /** The timer that was read for this inspection. */
-  readonly timer: Timer | undefined
+  readonly timer: KeyTimer | undefined
 }
 
 export function coordinationView({

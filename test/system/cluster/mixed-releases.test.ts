@@ -54,7 +54,9 @@ it.each([
       expect.stringContaining(`the leader ${from} is not in the preferred zone ${to}: ${to} `),
     )
     const message = 'transferring leadership to a member in a preferred zone'
-    await until('a handover starts', () => cluster.nodes.some(({ output }) => output.includes(message)), 150_000)
+    await expect
+      .poll(() => cluster.nodes.some(({ output }) => output.includes(message)), { timeout: 150_000 })
+      .toBe(true)
     await until(`${to} leads`, async () => (await cluster.leader()).name === to)
   },
   240_000,

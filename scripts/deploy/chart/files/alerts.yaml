@@ -62,6 +62,15 @@ groups:
           summary: p99 write latency is {{ $value | humanizeDuration }}.
           action: Check the node logs, which give the cause of each slow request.
 
+      - alert: QuorateExpiryLate
+        # A member that lags has not applied the latest expiry, so the lowest value is that of the store.
+        expr: min by (job, store) (quorate_ttl_overdue_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Keys with a TTL expire {{ $value | humanizeDuration }} late.
+          action: Check the free disk space. Otherwise millions of keys have expired together, and the backlog is being deleted.
+
       - alert: QuorateLimitNear
         # Each limit is 100,000. The label has the same values as in QuorateLimitReached.
         expr: >-

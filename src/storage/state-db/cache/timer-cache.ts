@@ -1,6 +1,6 @@
 // Holds the rows of the timers that were written or read most recently, outside the JavaScript heap. Rows are appended
 // to a ring, which overwrites the oldest ones. Timers have consecutive numbers, so a number selects its slot directly.
-import type { Timer, TimerNumber } from '../../../kv/types.ts'
+import type { KeyTimer, TimerNumber } from '../../../kv/types.ts'
 import { readTimer } from '../../../kv/tables/timer-rows.ts'
 import { ByteReader } from '../../../lib/bytes.ts'
 
@@ -26,7 +26,7 @@ export class TimerCache {
     return this.#written === 0 ? 0 : Math.min(this.#written, this.#ring.length) + this.#slots.byteLength
   }
 
-  get(number: TimerNumber): Timer | undefined {
+  get(number: TimerNumber): KeyTimer | undefined {
     const at = this.#find(number)
     if (at === undefined) return undefined
     const from = at + HEADER_BYTES

@@ -8,7 +8,7 @@ import {
   timerRow,
   TIMER_PREFIX,
 } from '../../../kv/tables/timer-rows.ts'
-import type { RowKey, Timer, TimerNumber } from '../../../kv/types.ts'
+import type { RowKey, KeyTimer, TimerNumber } from '../../../kv/types.ts'
 import { ByteReader } from '../../../lib/bytes.ts'
 import type { StoredTimers, TimerExpiry } from '../../../node/ports.ts'
 import { TimerCache } from '../cache/timer-cache.ts'
@@ -68,8 +68,8 @@ export class TimerReader implements StoredTimers {
     else if (key < this.#firstRow) this.#setFirst(key)
   }
 
-  known(numbers: readonly TimerNumber[]): readonly (Timer | undefined)[] | undefined {
-    const timers: (Timer | undefined)[] = []
+  known(numbers: readonly TimerNumber[]): readonly (KeyTimer | undefined)[] | undefined {
+    const timers: (KeyTimer | undefined)[] = []
     for (const number of numbers) {
       const timer = this.#inMemory(number)
       if (timer === 'unknown') return undefined
@@ -78,7 +78,7 @@ export class TimerReader implements StoredTimers {
     return timers
   }
 
-  read(numbers: readonly TimerNumber[]): Promise<readonly (Timer | undefined)[]> {
+  read(numbers: readonly TimerNumber[]): Promise<readonly (KeyTimer | undefined)[]> {
     return this.#withMark(async (mark) => {
       const known = numbers.map((number) => this.#inMemory(number))
       const missing = numbers.filter((_number, nth) => known[nth] === 'unknown')
@@ -87,14 +87,14 @@ export class TimerReader implements StoredTimers {
     })
   }
 
-  #inMemory(number: TimerNumber): Timer | undefined | 'unknown' {
+  #inMemory(number: TimerNumber): KeyTimer | undefined | 'unknown' {
     const cached = this.#cache.get(number)
     if (cached !== undefined) return cached
     const change = this.#options.table.findTimerRow(timerRow(number))
     return change === undefined ? 'unknown' : timerOf(change.value)
   }
 
-  async #load(numbers: readonly TimerNumber[], mark: number): Promise<readonly (Timer | undefined)[]> {
+  async #load(numbers: readonly TimerNumber[], mark: number): Promise<readonly (KeyTimer | undefined)[]> {
     const { points, table, where } = this.#options
     const rows = numbers.map(timerRow)
     const names = rows.map(rowKeyBytes)
@@ -150,4 +150,4 @@ export class TimerReader implements StoredTimers {
   }
 }
 
-const timerOf = (row: Uint8Array | undefined): Timer | undefined => row && readTimer(new ByteReader(row))
+const timerOf = (row: Uint8Array | undefined): KeyTimer | undefined => row && readTimer(new ByteReader(row))
