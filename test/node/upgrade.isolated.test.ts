@@ -17,7 +17,7 @@ class Bench {
   readonly clock = new VirtualClock()
   readonly raft = { isLeader: true, leaderId: 'n1' as string | undefined, term: 3 }
   readonly meta = { clusterVersion: CLUSTER_VERSION_MIN, term: 3 }
-  readonly configuration = {}
+  readonly configuration = { confState: { voters: ['n1', 'n2', 'n3'], votersOutgoing: [] } }
   readonly hellos = new Map<string, PeerHello>()
   readonly proposed: Command[] = []
   /** The response to each proposal. */
@@ -62,6 +62,16 @@ const sweep = (upgrade: Upgrade, times = 20): void => {
 }
 
 describe('a requested raise', () => {
+  it('needs only a majority of the voters, however many learners are lost', async () => {
+    fixture.hellos.delete('n3')
+    const upgrade = fixture.upgrade(['n1', 'n2', 'n3', 'learner'])
+    const response = upgrade.raise(CLUSTER_VERSION_MAX, ['n3', 'learner'])
+    expect(fixture.proposed).toEqual([RAISE])
+    fixture.meta.clusterVersion = CLUSTER_VERSION_MAX
+    upgrade.sweep()
+    expect(await response).toBe(CLUSTER_VERSION_MAX)
+  })
+
   it('completes when the entry is applied, after which there is nothing left to raise', async () => {
     const upgrade = fixture.upgrade()
     const response = upgrade.raise()
@@ -107,7 +117,7 @@ describe('a requested raise', () => {
       (b) => b.hellos.clear(),
       [10, ['n2', 'n3']],
       'CONFLICT',
-      /no majority of the members supports/,
+      /no majority of the voters supports/,
     ],
   ])('%s is rejected', async (_what, arrange, request, code, message) => {
     arrange(fixture)
@@ -313,6 +323,7 @@ describe('a follower below the minimum version', () => {
 it.each([2, 4, 6])('an upgrade of %i members needs more than half of them', async (size) => {
   const names = Array.from({ length: size }, (_, at) => `n${at + 1}`)
   const bench = new Bench()
+  bench.configuration.confState.voters = names
   const upgrade = bench.upgrade(names)
   const [last, ...absent] = names.slice(size / 2)
   for (const name of names.slice(1, size / 2)) bench.runs(name, NEW)
