@@ -2,7 +2,7 @@
 // power at any operation, and then restarts from whatever the disk kept.
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
-import { NO_CONDITION } from '../../../src/api/commands.ts'
+import { NO_CONDITION, type PutCommand } from '../../../src/api/commands.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { hashToHex } from '../../../src/lib/hash.ts'
@@ -41,6 +41,8 @@ const CACHE_BYTES = 64 * 1024
 /** 2026-12-01. */
 const WALL_MS = 1_796_083_200_000
 const RETENTION = { retainBytes: 4_000, retainEntries: 4 }
+/** More than any scenario creates. */
+const TIMERS_MAX = 100
 
 export interface MachineOptions {
   readonly self: MemberInfo
@@ -127,6 +129,13 @@ export class Machine {
     const { live, history } = meta.digest
     const parts = [meta.revision, meta.compactRevision, meta.liveKeys, hashToHex(live), hashToHex(history)]
     return { index: meta.index, digest: parts.join('/') }
+  }
+
+  /** The keys of the timers that the leader would find in the index of expiries. */
+  async timerKeys(): Promise<readonly (string | undefined)[]> {
+    const { timers } = this.#life!.states.current
+    const indexed = await timers.first(TIMERS_MAX)
+    return (await timers.read(indexed.map(({ number }) => number))).map((timer) => timer?.key)
   }
 
   /** Starts the node from the disk's content. Rejects if the node fails to start or power fails during startup. */
@@ -299,7 +308,10 @@ export class Machine {
 
 export type Outcome = CommandResult | QuorateError
 
-export function put(node: QuorateNode, key: string, value: Buffer, done: (outcome: Outcome) => void): void {
-  const command = { op: 'put', key, value, contentType: '', condition: NO_CONDITION, wantsPrevious: false } as const
-  node.write(command, 2_000, done)
+export function put(
+  node: QuorateNode,
+  content: Pick<PutCommand, 'key' | 'value' | 'ttlMs'>,
+  done: (outcome: Outcome) => void,
+): void {
+  node.write({ op: 'put', ...content, contentType: '', condition: NO_CONDITION, wantsPrevious: false }, 2_000, done)
 }

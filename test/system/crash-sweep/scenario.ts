@@ -1,8 +1,10 @@
 // A short scenario on one or three machines, which records the outcome that each client saw. Each write uses its own
 // key, so the state after a crash can be checked: an acknowledged key must exist, a rejected one must not, and one with
-// an unknown outcome may.
+// an unknown outcome may. Every other key has a timer that outlasts the scenario, and a few more keys must expire.
+import type { KeyEntry } from '../../../src/api/command-results.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { assert } from '../../../src/lib/assert.ts'
+import type { NodeReadResult } from '../../../src/node/facade.ts'
 import type { Survival } from '../../../src/testing/simulated-file-system.ts'
 import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
@@ -11,15 +13,24 @@ import { Machine, put, type Outcome } from './machine.ts'
 const STEP_MS = 4
 /** Large enough that a few of them fill a segment. */
 const VALUE_BYTES = 1_500
+/** The test lowers the threshold between leases in memory and timers to this TTL. */
+export const MEMORY_TTL_MS_MAX = 20
+const LONG_TTL_MS = 3_600_000
+const EXPIRE_WITHIN_MS = 1_000
 
 const isRefused = (outcome: Outcome): boolean => outcome instanceof QuorateError && outcome.outcome === 'not-applied'
 
 export class Scenario {
   readonly machines: readonly Machine[]
+  /** The number of acknowledged writes of keys that must expire. */
+  expiringWrites = 0
   readonly #clock = new VirtualClock()
   readonly #network: MemoryNetwork
   readonly #ids = new Map<string, string>()
   readonly #outcomes = new Map<string, Outcome | undefined>()
+  /** The keys that must expire, and those that must keep their timer. */
+  readonly #expiring: string[] = []
+  readonly #timed = new Set<string>()
   #isHalted = false
   #keys = 0
 
@@ -98,8 +109,23 @@ export class Scenario {
       const { node } = machine ?? {}
       if (node === undefined) return
       this.#outcomes.set(key, undefined)
-      put(node, key, Buffer.alloc(VALUE_BYTES, key), (outcome) => this.#outcomes.set(key, outcome))
+      const ttl = this.#outcomes.size % 2 === 0 ? {} : { ttlMs: LONG_TTL_MS }
+      if (ttl.ttlMs !== undefined) this.#timed.add(key)
+      put(node, { key, value: Buffer.alloc(VALUE_BYTES, key), ...ttl }, (outcome) => this.#outcomes.set(key, outcome))
       await this.until(() => this.#outcomes.get(key) !== undefined, withinMs)
+    }
+  }
+
+  /** Writes one key with a lease in memory and one with a timer, without waiting. Both expire within a few writes. */
+  writeExpiring(machine: Machine | undefined): void {
+    const { node } = machine ?? {}
+    if (node === undefined) return
+    for (const ttlMs of [MEMORY_TTL_MS_MAX, MEMORY_TTL_MS_MAX + 1]) {
+      const key = `expiring${this.#expiring.length}`
+      this.#expiring.push(key)
+      put(node, { key, value: Buffer.from(key), ttlMs }, (outcome) => {
+        if (!(outcome instanceof QuorateError) && outcome.kind === 'put') this.expiringWrites++
+      })
     }
   }
 
@@ -142,10 +168,31 @@ export class Scenario {
     }
     await this.until(() => this.machines.every(({ node }) => node?.nodeInfo().leaderName !== undefined))
     assert(await this.#writesAgain(), 'no write succeeds after the crash')
-    for (const { node, name } of this.machines) {
-      for (const key of this.#outcomes.keys()) await this.#checkKey(node!, name, key)
+    for (const each of this.machines) {
+      for (const key of this.#expiring) await this.#checkExpiry(each, key)
+      const timed: string[] = []
+      for (const key of this.#outcomes.keys())
+        if ((await this.#checkKey(each, key))?.expiresAtMs !== undefined) timed.push(key)
+      await this.#checkTimers(each, timed)
     }
     await this.#checkStates()
+  }
+
+  async #checkExpiry(machine: Machine, key: string): Promise<void> {
+    const endMs = this.#clock.now() + EXPIRE_WITHIN_MS
+    while ((await this.#read(machine, key)) !== undefined) {
+      assert(this.#clock.now() < endMs, `${machine.name} still has ${key}, which should have expired`)
+      await this.pass(MEMORY_TTL_MS_MAX)
+    }
+  }
+
+  /** A key whose timer is missing from the index would never expire, and a timer without a key would stop the node. */
+  async #checkTimers(machine: Machine, timed: readonly string[]): Promise<void> {
+    let indexed = 'nothing'
+    const reading = machine.timerKeys().then((keys) => void (indexed = keys.map(String).sort().join()))
+    await this.settled(reading, machine)
+    const expected = timed.toSorted().join()
+    assert(indexed === expected, `${machine.name} has timers for ${indexed} instead of ${expected}`)
   }
 
   /** Replicas that have applied the same entries must have the same state. */
@@ -184,23 +231,34 @@ export class Scenario {
     return outcome !== undefined && !(outcome instanceof QuorateError)
   }
 
-  async #checkKey(node: NonNullable<Machine['node']>, name: string, key: string): Promise<void> {
+  async #read({ node, name }: Machine, key: string): Promise<KeyEntry | undefined> {
     const options = {
       consistency: 'linearizable',
       maxStaleMs: undefined,
       minRevision: undefined,
       timeoutMs: 5_000,
     } as const
-    let found: string | undefined
-    node.unrestricted.read(key, options, (answer) => {
-      if (answer instanceof QuorateError) found = answer.message
-      else found = answer.entry === undefined ? 'absent' : Buffer.from(answer.entry.value).toString().slice(0, 40)
-    })
-    await this.until(() => found !== undefined)
+    const outcomes: (NodeReadResult | QuorateError)[] = []
+    node!.unrestricted.read(key, options, (outcome) => outcomes.push(outcome))
+    await this.until(() => outcomes.length > 0)
+    const [outcome] = outcomes
+    if (outcome === undefined || outcome instanceof QuorateError)
+      throw new Error(`${name} cannot read ${key}: ${outcome?.message ?? 'no response'}`)
+    return outcome.entry
+  }
+
+  async #checkKey(machine: Machine, key: string): Promise<KeyEntry | undefined> {
+    const { name } = machine
+    const entry = await this.#read(machine, key)
+    const found = entry === undefined ? 'absent' : Buffer.from(entry.value).toString().slice(0, 40)
     const whole = Buffer.alloc(VALUE_BYTES, key).toString().slice(0, 40)
     const outcome = this.#outcomes.get(key)
     const said = outcome === undefined ? 'nothing' : outcome instanceof QuorateError ? outcome.outcome : outcome.kind
     const allowed = this.#isAcknowledged(key) ? [whole] : isRefused(outcome!) ? ['absent'] : ['absent', whole]
-    assert(allowed.includes(found ?? ''), `${name} reads ${key}: ${found}, although its writer was told: ${said}`)
+    assert(allowed.includes(found), `${name} reads ${key}: ${found}, although its writer was told: ${said}`)
+    if (entry === undefined) return undefined
+    const isRight = this.#timed.has(key) ? (entry.expiresAtMs ?? 0) >= LONG_TTL_MS : entry.lease === ''
+    assert(isRight, `${name} reads ${key} with the lease "${entry.lease}" and the expiry ${entry.expiresAtMs}`)
+    return entry
   }
 }

@@ -7,9 +7,10 @@ import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { Survival } from '../../../src/testing/simulated-file-system.ts'
+import { setMemoryTtlMax } from '../../support/memory-ttl.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import type { Machine } from './machine.ts'
-import { Scenario } from './scenario.ts'
+import { MEMORY_TTL_MS_MAX, Scenario } from './scenario.ts'
 
 interface Life {
   readonly name: string
@@ -33,6 +34,7 @@ const LIVES: readonly Life[] = [
     size: 1,
     async live(scenario, victim) {
       await startAll(scenario)
+      scenario.writeExpiring(victim)
       await scenario.write(victim, 9)
       await scenario.pass(60)
       await scenario.write(victim, 3)
@@ -40,6 +42,8 @@ const LIVES: readonly Life[] = [
       await scenario.settled(victim.restart({ keep: 'all' }), victim)
       await scenario.until(() => scenario.leader !== undefined)
       await scenario.write(victim, 2)
+      // The new leader finds the short timer on its disk, and expires it.
+      await scenario.pass(120)
     },
   },
   {
@@ -47,6 +51,7 @@ const LIVES: readonly Life[] = [
     size: 3,
     async live(scenario) {
       await startAll(scenario)
+      scenario.writeExpiring(scenario.leader)
       await scenario.write(scenario.leader, 6)
       await scenario.pass(60)
       await scenario.write(scenario.leader, 3)
@@ -73,6 +78,7 @@ const LIVES: readonly Life[] = [
       scenario.isolate(victim)
       await scenario.pass(500)
       const other = scenario.machines.find((one) => one !== victim && one.node?.status().role === 'leader')
+      scenario.writeExpiring(other)
       await scenario.write(other, 12)
       await scenario.pass(100)
       scenario.isolate(victim, true)
@@ -121,6 +127,11 @@ async function operationsOf(life: Life): Promise<number> {
   const victim = victimOf(scenario)
   await life.live(scenario, victim)
   const { operations, installs, superseded } = victim
+  // The victim has applied the expiry during the scenario, so the crashes cover its writes too.
+  expect(scenario.expiringWrites).toBe(2)
+  const timerKeys = await victim.timerKeys()
+  expect(timerKeys).toContain('key1')
+  expect(timerKeys).not.toContain('expiring1')
   await scenario.recoverAndCheck(victim, { keep: 'none' })
   await scenario.close()
   if (life.isInstalling === true) expect(installs).toBeGreaterThan(0)
@@ -155,6 +166,7 @@ function chosen(operations: number): readonly number[] {
 
 describe('a crash at any operation preserves all guarantees', () => {
   test.each(LIVES.map((life) => [life.name, life] as const))('%s', async (_, life) => {
+    using _threshold = setMemoryTtlMax(MEMORY_TTL_MS_MAX)
     const operations = await operationsOf(life)
     expect(operations).toBeGreaterThan(40)
     let [planned, twice] = [0, 0]
