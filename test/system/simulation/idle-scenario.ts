@@ -1,5 +1,6 @@
-// The scenario of `--idle`. Only a long lease exists and no client writes, so the nodes save the cluster time to their
-// disks instead of the log. It must never run ahead of real time, and a power loss must not set it back by much.
+// The scenario of `--idle`. Only a long lease or timer exists and no client writes, so the nodes save the cluster time
+// to their disks instead of the log. It must never run ahead of real time, and a power loss must not set it back by much.
+import { NO_CONDITION, type ClientCommand } from '../../../src/api/commands.ts'
 import { STAMP_EVERY_MS } from '../../../src/node/time/expiry.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -32,7 +33,7 @@ export async function runIdle(
   prng: Prng,
 ): Promise<void> {
   const { world, swarm, observer } = cluster
-  await grantLongLease(cluster)
+  await grantLongLease(cluster, workload)
   nemesis.start()
   await world.run(swarm.safetyMs)
   nemesis.stop()
@@ -58,12 +59,17 @@ export async function runIdle(
     world.violate(`after a restart, only ${countedMs} of ${IDLE_MS} idle ms count as cluster time`)
 }
 
-async function grantLongLease(cluster: SimulatedCluster): Promise<void> {
-  const { world, members, observer } = cluster
-  const command = { op: 'lease-grant', lease: '7'.repeat(16), ttlMs: TTL_MS } as const
-  const request = { kind: 'command', command, isUnique: false, isAcquired: false, timeoutMs: 1_000 } as const
-  const isGranted = (): boolean => observer.oracle.model.state.leases.has(command.lease)
+/** In the seeds with timers, it is the lease of a key with a TTL. */
+async function grantLongLease(cluster: SimulatedCluster, workload: Workload): Promise<void> {
+  const { world, members, observer, swarm } = cluster
+  const put = { op: 'put', key: 'idle', contentType: '', condition: NO_CONDITION, wantsPrevious: false } as const
+  const isGranted = (): boolean => observer.oracle.model.state.leases.size > 0
   const attempt = (): void => {
+    const command: ClientCommand =
+      swarm.ttls.clients > 0
+        ? { ...put, value: workload.value(), ttlMs: TTL_MS }
+        : { op: 'lease-grant', lease: '7'.repeat(16), ttlMs: TTL_MS }
+    const request = { kind: 'command', command, isUnique: false, isAcquired: false, timeoutMs: 1_000 } as const
     if (!isGranted()) callerOf(cluster, members[0]!).ask(request, () => void world.after(100, attempt))
   }
   attempt()

@@ -138,6 +138,7 @@ function observeStore(watch: Watch, store: StateStore): void {
   const put = store.put.bind(store)
   const commitEntry = store.commitEntry.bind(store)
   const room = store.room.bind(store)
+  const firstTimers = store.timers.first.bind(store.timers)
   const indexChecker = new IndexChecker(store, watch.disk, situations)
   let { compactRevision } = store.meta
   let delayedIndex = -1
@@ -147,6 +148,10 @@ function observeStore(watch: Watch, store: StateStore): void {
     if (delayMs === 0) return room()
     delayedIndex = store.meta.index
     return new Promise((resolve) => void world.after(delayMs, () => host.input(resolve)))
+  }
+  store.timers.first = (max) => {
+    world.after(0, () => observer.oracle.ttls.onScan(name))
+    return firstTimers(max)
   }
   store.put = (change) => {
     observer.onChange(index, change)

@@ -302,6 +302,7 @@ export class Observer {
     this.#members[node]!.installedIndex = 0
     this.#members[node]!.isSwapping = false
     this.#members[node]!.changes = []
+    if (this.oracle.hasTimersAt(meta.index)) this.#situations.met('timer-recovered')
     this.#checkState(node, meta, 'opened')
   }
 
@@ -309,6 +310,7 @@ export class Observer {
     const member = this.#members[node]!
     this.#situations.met('snapshot-install')
     if (this.oracle.hasSessions) this.#situations.met('sessions-restored')
+    if (this.oracle.hasTimersAt(meta.index)) this.#situations.met('timer-installed')
     member.changes = []
     member.installs++
     if (meta.index < member.appliedIndex)

@@ -17,6 +17,7 @@ import type { LoggedChange } from '../linearizability/models/quorate-order.ts'
 import { entryOf, outputOfResult, valueText, type QuorateOutput } from '../linearizability/models/quorate-types.ts'
 import { CoordinationChecker } from './coordination-checker.ts'
 import type { Situations } from './situations.ts'
+import { TtlChecker } from './ttl-checker.ts'
 import { VersionChecker } from './version-checker.ts'
 import type { World } from './world.ts'
 
@@ -66,6 +67,7 @@ function mayApplyAgain(command: Command, earlier: readonly Application[]): boole
 export class Oracle {
   readonly model = new Model()
   readonly versions: VersionChecker
+  readonly ttls: TtlChecker
   onOtherChange: OnOtherChange = () => {}
   readonly #world: World
   readonly #situations: Situations
@@ -83,6 +85,7 @@ export class Oracle {
     this.#situations = situations
     this.#coordination = new CoordinationChecker(world, situations, this.model)
     this.versions = new VersionChecker(world, situations)
+    this.ttls = new TtlChecker(world, situations)
   }
 
   onEntry(entry: LogEntry): void {
@@ -103,6 +106,7 @@ export class Oracle {
     const batch = entry.kind === 'normal' ? decodeEntry(entry.data) : { clusterTimeMs: 0, groups: [] }
     const commands = batch.groups.flatMap((group) => group.commands)
     this.#coordination.beforeEntry(batch.clusterTimeMs)
+    this.ttls.beforeEntry(term, this.timeMs)
     model.entry([], batch.clusterTimeMs)
     const others = new Set<ModelChange>()
     for (const command of commands) {
@@ -110,8 +114,10 @@ export class Oracle {
       this.#coordination.before(command)
       const result = model.execute(command)
       this.#coordination.after(command, result)
+      const changes = model.state.changes.slice(from)
+      this.ttls.after(command, result, changes)
       this.#note(command, result, { index, term })
-      if (!isOfRegister(command)) for (const change of model.state.changes.slice(from)) others.add(change)
+      if (!isOfRegister(command)) for (const change of changes) others.add(change)
     }
     this.#states[index] = { ...model.state }
     this.#compare(name, meta, changed)
@@ -245,6 +251,36 @@ export class Oracle {
       )
   }
 
+  /** A linearizable read returns the expiry that the key's timer had at some time during the call. */
+  onExpiryRead(name: string, { key, lease, expiresAtMs }: KeyEntry, after: LogIndex): void {
+    const expiryIn = (state: State): number | undefined => {
+      const found = state.leases.get(lease)
+      return found?.isTimer === true && keysOf(state, lease).length === 1 ? found.expiresAtMs : undefined
+    }
+    const allowed = new Set(this.#statesFrom(after).map(expiryIn))
+    if (expiresAtMs !== undefined) this.#situations.met('timer-read')
+    if (!allowed.has(expiresAtMs))
+      this.#world.violate(`${name} reads ${key} with the expiry ${expiresAtMs}, not ${[...allowed].join(' or ')}`)
+  }
+
+  /** A linearizable lookup returns the keys that the lease had at some time during the call. */
+  onLeaseKeys(name: string, lease: string, keys: readonly string[], after: LogIndex): void {
+    const allowed = new Set(this.#statesFrom(after).map((state) => keysOf(state, lease).join()))
+    const found = keys.toSorted().join()
+    if (keys.length > 0) this.#situations.met('timer-inspected')
+    if (!allowed.has(found))
+      this.#world.violate(`${name} finds [${found}] in lease ${lease}, not [${[...allowed].join('] or [')}]`)
+  }
+
+  /** Whether the state after this entry has a timer. */
+  hasTimersAt(index: LogIndex): boolean {
+    return this.#states[index]?.leases.values().some(({ isTimer }) => isTimer === true) === true
+  }
+
+  #statesFrom(index: LogIndex): readonly State[] {
+    return this.#states.slice(index).filter((state) => state !== undefined)
+  }
+
   /** A caller that is told that it holds a lock held it at some time. */
   onHeld(token: number): void {
     if (!this.#coordination.hasHeld(token))
@@ -279,6 +315,9 @@ export function identityOf(command: Command): string {
 const isOfRegister = (command: Command): boolean =>
   (command.op === 'put' && command.lease === undefined && command.ttlMs === undefined && command.fence === undefined) ||
   (command.op === 'delete' && command.fence === undefined)
+
+const keysOf = ({ live }: State, lease: string): string[] =>
+  [...live.values()].flatMap((entry) => (entry.lease === lease ? [entry.key] : [])).sort()
 
 const hasEffect = ({ kind }: CommandResult): boolean => kind !== 'refused' && kind !== 'precondition-failed'
 

@@ -3,6 +3,7 @@
 // linearizability.
 import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { Prng } from '../../../src/lib/prng.ts'
+import { setMemoryTtlMax } from '../../support/memory-ttl.ts'
 import { checkHistory } from '../linearizability/checker.ts'
 import { quorateModel } from '../linearizability/models/quorate.ts'
 import { proposeOrder } from '../linearizability/models/quorate-order.ts'
@@ -28,6 +29,7 @@ import { TTL_MS_MAX, WAIT_MS_MAX } from './command-mix.ts'
 import { ElectionObserver } from './election-observers.ts'
 import { LibraryApplication } from './library-application.ts'
 import { RangeReader } from './readers.ts'
+import { ttlClients } from './ttl-client.ts'
 import { Watcher } from './watchers.ts'
 import { Workload } from './workload.ts'
 
@@ -67,12 +69,14 @@ const EXPIRE_WITHIN_MS = 2 * TTL_MS_MAX + WAIT_MS_MAX + 20_000
 const HEARD_WITHIN_MS = 30_000
 /** After the last request was sent, those under way end within their time limits. */
 const LAST_ANSWERS_MS = 6_000
+const AFTER_UPGRADE_MS = 2_000
 const CHECK_STEPS_MAX = 500_000
 const SUPERVISE_MS = 20
 
 export async function runSeed(seed: number, options: SeedOptions = {}): Promise<SeedResult> {
   const prng = new Prng(seed)
   const swarm = swarmOf(prng, options)
+  using _threshold = setMemoryTtlMax(swarm.ttls.memoryMsMax)
   const cluster = new SimulatedCluster(swarm, prng.fork('cluster'))
   const workload = new Workload(cluster, prng.fork('workload'))
   const nemesis = new Nemesis(cluster, workload, prng.fork('nemesis'))
@@ -148,8 +152,9 @@ async function runNativeClients(
     { length: swarm.load.programs },
     (_, at) => new LibraryApplication(cluster, prng.fork('program'), `p${at + 1}`),
   )
+  const ttlUsers = ttlClients(cluster, workload, prng)
   await form(cluster, workload, nemesis)
-  for (const each of [...watchers, ...readers, ...observers, ...programs]) each.start()
+  for (const each of [...watchers, ...readers, ...observers, ...programs, ...ttlUsers]) each.start()
   operators.start()
   await world.run(swarm.safetyMs)
   nemesis.stop()
@@ -157,7 +162,9 @@ async function runNativeClients(
   const healed = await recover(cluster, workload, prng.fork('liveness'))
   await finishUpgrade(cluster, healed)
   const core = await settleMembers(cluster, healed)
-  for (const each of [...readers, ...programs]) each.stop()
+  // Long TTLs from before the upgrade are still in memory, and now meet the first timers.
+  if (swarm.upgrade.fromVersion !== undefined && ttlUsers.length > 0) await world.run(AFTER_UPGRADE_MS)
+  for (const each of [...readers, ...programs, ...ttlUsers]) each.stop()
   await settle(cluster, core, { watchers, observers, programs })
   if (swarm.load.isLong) await outlive(cluster, workload)
 }
@@ -207,6 +214,7 @@ async function recover(cluster: SimulatedCluster, workload: Workload, prng: Prng
   const probe = workload.mustWrite('k0', 2_000)
   if (!(await world.run(PROGRESS_WITHIN_MS, () => probe.isDone)))
     world.violate(`a healed majority made no progress within ${PROGRESS_WITHIN_MS} simulated ms: ${cluster.describe()}`)
+  cluster.observer.oracle.ttls.expectPunctuality()
   workload.stop()
   await world.run(LAST_ANSWERS_MS)
   await converge(cluster, core)
@@ -239,7 +247,7 @@ interface Listeners {
   readonly programs: readonly LibraryApplication[]
 }
 
-/** Leases that are not kept alive expire, and each watch receives every event. */
+/** Leases and timers that are not kept alive expire, and each watch receives every event. */
 async function settle(
   cluster: SimulatedCluster,
   core: readonly Member[],

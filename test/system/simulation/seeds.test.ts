@@ -3,12 +3,13 @@
 import { describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { rotating, runsAllCases } from '../../support/cases.ts'
-import { seedsOr } from '../../support/seed.ts'
+import { IS_SEED_GIVEN, seedsOr } from '../../support/seed.ts'
 import { expectPassed } from './expect-passed.ts'
-import { runSeed, swarmOf } from './run-seed.ts'
-import { addCounts } from './situations.ts'
+import { runSeed, swarmOf, type SeedResult } from './run-seed.ts'
+import { addCounts, SITUATIONS } from './situations.ts'
 
-const SEEDS = rotating(seedsOr(24))
+const SEED_COUNT = 24
+const SEEDS = rotating(seedsOr(SEED_COUNT))
 
 /** Seeds that concentrate on membership changes. */
 const CHANGES = rotating(seedsOr(24), 1)
@@ -20,11 +21,23 @@ const IDLE = rotating(seedsOr(5), 1)
 const BURSTS = rotating(seedsOr(10), 1)
 
 describe('a cluster under faults keeps its guarantees', () => {
+  const results: SeedResult[] = []
   for (const seed of SEEDS) {
-    const { fromVersion } = swarmOf(new Prng(seed), {}).upgrade
-    const upgrade = fromVersion === undefined ? '' : ` upgrades from cluster version ${fromVersion}`
-    it(`seed ${seed}${upgrade}`, async () => expectPassed(await runSeed(seed)))
+    const { upgrade, ttls } = swarmOf(new Prng(seed), {})
+    const timers = ttls.clients === 0 ? '' : ' with timers'
+    const from = upgrade.fromVersion === undefined ? '' : ` upgrades from cluster version ${upgrade.fromVersion}`
+    it(`seed ${seed}${timers}${from}`, async () => {
+      const result = await runSeed(seed)
+      results.push(result)
+      expectPassed(result)
+    })
   }
+
+  it('the default seeds together reach every situation of TTLs', () => {
+    if (IS_SEED_GIVEN || results.length < SEED_COUNT) return
+    const wanted = Object.keys(SITUATIONS).filter((name) => /timer|ttl/.test(name))
+    expect(results.flatMap(({ situations }) => Object.keys(situations))).toEqual(expect.arrayContaining(wanted))
+  })
 
   it('seed 270105100 lets a waiter whose reads fail claim its turn', async () => expectPassed(await runSeed(270105100)))
 

@@ -1,6 +1,7 @@
 // The parameters of a seed: sizes, rates and the enabled kinds of fault. Each seed draws its own (swarm testing),
 // because a run without partitions reaches states that a run with many does not. A failure prints all of them.
 import { CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
+import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { Slowness } from './slow/slowness.ts'
 
@@ -100,6 +101,12 @@ export interface Swarm {
     readonly programs: number
     /** A while without requests, in the end: longer than anything is remembered. */
     readonly isLong: boolean
+  }
+  readonly ttls: {
+    /** Replaces `KV_LIMITS.memoryTtlMsMax`. A key with a longer TTL gets a timer. */
+    readonly memoryMsMax: number
+    /** Clients that work only with TTLs (ttl-client.ts). */
+    readonly clients: number
   }
   readonly upgrade: {
     /** The cluster starts with release 0.13.0 at this cluster version. Undefined: it starts with this release. */
@@ -261,6 +268,7 @@ export function drawSwarm(prng: Prng, choice: SwarmChoice = {}): Swarm {
     },
     members: drawMembers(prng, isCalm),
     upgrade: prng.chance(1, 4) && !isCalm ? drawUpgrade(prng) : NO_UPGRADE,
+    ttls: drawTtls(prng),
   }
 }
 
@@ -300,4 +308,11 @@ function drawUpgrade(prng: Prng): Swarm['upgrade'] {
     changeEveryMs: prng.pick([2_000, 5_000, 10_000, 30_000]),
     finishEveryMs: prng.chance(1, 4) ? prng.between(300, 2_000) : NEVER,
   }
+}
+
+/** With the real threshold, all TTLs of the usual clients stay in memory. */
+function drawTtls(prng: Prng): Swarm['ttls'] {
+  const memoryMsMax = prng.pick([200, 1_000])
+  const clients = prng.pick([1, 0, 0, 2])
+  return { memoryMsMax: clients === 0 ? KV_LIMITS.memoryTtlMsMax : memoryMsMax, clients }
 }

@@ -12,7 +12,7 @@ import {
   type QuorateInput,
   type QuorateOutput,
 } from '../linearizability/models/quorate-types.ts'
-import { CommandMix } from './command-mix.ts'
+import { CommandMix, type MixedCommand } from './command-mix.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { callerOf, DirectClient } from './direct-client.ts'
 import { KeyedClient } from './keyed-client.ts'
@@ -214,8 +214,12 @@ export class Workload {
 
   /** Sends a random command of the mix, and checks its result against the model. */
   command(client: string, caller: Caller, isLibrary: boolean, then: () => void): void {
+    this.send(client, caller, isLibrary ? this.#mix.simple() : this.#mix.next(), then)
+  }
+
+  /** Sends this command, and checks its result against the model. */
+  send(client: string, caller: Caller, mixed: MixedCommand, then: () => void): void {
     const { world, situations, observer, swarm } = this.#cluster
-    const mixed = isLibrary ? this.#mix.simple() : this.#mix.next()
     const { command, isUnique, isAcquired } = mixed
     const timeoutMs = this.#prng.between(swarm.load.timeoutMsMin, swarm.load.timeoutMsMax)
     const after = observer.appliedMax

@@ -8,6 +8,7 @@ import type { Nemesis } from '../nemesis.ts'
 import { RangeReader } from '../readers.ts'
 import { SimulatedHttp } from '../simulated-http.ts'
 import { NEVER, withFixedMembers, type Swarm } from '../swarm.ts'
+import { ttlClients } from '../ttl-client.ts'
 import { Watcher } from '../watchers.ts'
 import type { Workload } from '../workload.ts'
 import { Bursts } from './bursts.ts'
@@ -88,7 +89,8 @@ export class BurstRun {
     await this.#expect('a session opens', () => this.#retrier.isIdle)
     const watchers = ['w1', 'w2'].map((name) => new Watcher(cluster, this.#prng.fork(name), name))
     const reader = new RangeReader(cluster, this.#prng.fork('reader'), 'r1')
-    for (const each of [...watchers, reader]) each.start()
+    const ttlUsers = ttlClients(cluster, this.#workload, this.#prng)
+    for (const each of [...watchers, reader, ...ttlUsers]) each.start()
     const kinds = drawWaves(this.#prng)
     for (const [at, kind] of kinds.entries()) {
       // Clients remember a proxy's limit, which would keep their batches small in all later waves.
@@ -103,7 +105,7 @@ export class BurstRun {
     this.#nemesis.stop()
     healOnly(cluster, members, this.#prng)
     for (const { disk } of members) disk.cancelDoom()
-    reader.stop()
+    for (const each of [reader, ...ttlUsers]) each.stop()
     for (const watcher of watchers) watcher.move(members)
     await this.#awaitReady()
     this.#retrier.retryAll()
