@@ -1,5 +1,6 @@
 // The scenario of `--idle`. Only a long lease or timer exists and no client writes, so the nodes save the cluster time
-// to their disks instead of the log. It must never run ahead of real time, and a power loss must not set it back by much.
+// to their disks instead of the log. It must never run ahead of real time, and a power loss must not set it back by
+// much.
 import { NO_CONDITION, type ClientCommand } from '../../../src/api/commands.ts'
 import { STAMP_EVERY_MS } from '../../../src/node/time/expiry.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
