@@ -6,23 +6,25 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
-import type { ClusterStatus } from '../../../src/api/json/status.ts'
-import { unreachable } from '../../../src/lib/assert.ts'
+import { assert, present, unreachable } from '../../../src/lib/assert.ts'
 import { WAIT_MS } from '../../../test/support/deadline.ts'
-import { RealCluster, until } from '../../../test/support/real-cluster.ts'
-import type {
-  OperationResult,
-  Comparison,
-  Entry,
-  Event,
-  Operation,
-  Range,
-  Rejection,
-  Search,
-  Step,
-  Store,
+import {
+  isRemainderPlausible,
+  NO_LEASE,
+  type OperationResult,
+  type Comparison,
+  type Entry,
+  type Event,
+  type Lease,
+  type Operation,
+  type Range,
+  type Rejection,
+  type Search,
+  type Step,
+  type Store,
+  type TtlPut,
 } from './operations.ts'
+import { startQuorate } from './quorate.ts'
 import { GrpcWire, JsonWire, type Wire } from './wires.ts'
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64')
@@ -65,6 +67,7 @@ type Response = RangeResponse &
     readonly header?: { readonly revision?: string }
     readonly keys?: readonly string[]
     readonly grantedTTL?: string
+    readonly TTL?: string
   }
 interface WatchResponse {
   readonly compact_revision?: string
@@ -112,14 +115,10 @@ export async function startEtcd(clientPort: number, peerPort: number, way: Drive
   }
 }
 
-/** Starts a Quorate cluster that is accessed through the etcd API. */
+/** Starts a Quorate cluster that is accessed through the etcd API. Only the native API can put a key with a TTL. */
 export async function startQuorateAsEtcd(way: DriveMode): Promise<Store> {
-  const cluster = await RealCluster.start()
-  await until('all operations are allowed', async () => {
-    const { text: status } = await cluster.nodes[0]!.http('GET', '/v1/cluster')
-    return (JSON.parse(status) as ClusterStatus).clusterVersion === CLUSTER_VERSION_MAX
-  })
-  return new Etcd({ url: cluster.nodes[0]!.url, stop: () => cluster.close(), way })
+  const native = await startQuorate()
+  return new Etcd({ url: native.urls[0]!, stop: () => native.close(), way, native })
 }
 
 /** The protocol to use. With `half`, etcd is accessed through its JSON gateway and Quorate through its native API. */
@@ -129,11 +128,15 @@ interface Served {
   readonly url: string
   readonly way: DriveMode
   readonly stop: () => Promise<void>
+  /** Set if the store is Quorate. */
+  readonly native?: Store
 }
 
 class Etcd implements Store {
   readonly #wire: Wire
   readonly #served: Served
+  /** The leases that etcd has granted for keys with a TTL. */
+  readonly #privateLeases = new Set<Lease>()
   #revision = 1
 
   constructor(served: Served) {
@@ -142,7 +145,16 @@ class Etcd implements Store {
   }
 
   async perform(operation: Operation): Promise<OperationResult> {
+    const before = this.#revision
+    const result = await this.#perform(operation)
+    if (this.#revision > before) await this.#revokeUnused()
+    return result
+  }
+
+  async #perform(operation: Operation): Promise<OperationResult> {
     switch (operation.op) {
+      case 'put-ttl':
+        return await this.#putWithTtl(operation)
       case 'put':
         return await this.#ask('kv/put', put(operation), replaced)
       case 'delete':
@@ -152,11 +164,13 @@ class Etcd implements Store {
       case 'txn':
         return await this.#ask('kv/txn', txn(operation), (response) => txnResult(response, this.#served.way))
       case 'grant':
-        return await this.#ask('lease/grant', { ID: String(operation.lease), TTL: String(operation.ttl) }, () => ({}))
+        return await this.#ask('lease/grant', { ID: operation.lease, TTL: String(operation.ttl) }, () => ({}))
       case 'revoke':
-        return await this.#ask('lease/revoke', { ID: String(operation.lease) }, () => ({}))
-      case 'lease-keys':
-        return await this.#leaseKeys(operation.lease)
+        return await this.#ask('lease/revoke', { ID: operation.lease }, () => ({}))
+      case 'keep-alive':
+        return await this.#keepAlive(operation.lease)
+      case 'time-to-live':
+        return await this.#timeToLive(operation.lease)
       case 'compact':
         return await this.#ask('kv/compaction', { revision: String(operation.revision) }, () => ({}))
       case 'watch':
@@ -182,11 +196,55 @@ class Etcd implements Store {
     return { revision: this.#revision, ...read(response) }
   }
 
-  async #leaseKeys(lease: number): Promise<OperationResult> {
-    const asked = { ID: String(lease), keys: true }
+  async #putWithTtl(operation: TtlPut): Promise<OperationResult> {
+    const { native } = this.#served
+    if (native !== undefined) {
+      const result = await native.perform(operation)
+      if (!('error' in result)) this.#revision = result.revision
+      return result
+    }
+    const { key, value, ttl } = operation
+    const lease = present(operation.lease, 'the lease that Quorate has chosen')
+    const granted = await this.#perform({ op: 'grant', lease, ttl })
+    if ('error' in granted) return granted
+    this.#privateLeases.add(lease)
+    return { ...(await this.#perform({ op: 'put', key, value, lease })), lease }
+  }
+
+  /** Quorate removes a private lease with its last key. Revoking a lease without keys does not create a revision. */
+  async #revokeUnused(): Promise<void> {
+    for (const lease of this.#privateLeases) {
+      const found = await this.#timeToLive(lease)
+      if (!('error' in found) && found.keys!.length > 0) continue
+      this.#privateLeases.delete(lease)
+      await this.#perform({ op: 'revoke', lease })
+    }
+  }
+
+  async #keepAlive(lease: Lease): Promise<OperationResult> {
+    const abort = new AbortController()
+    const responses: Response[] = []
+    const onMessage = (message: Response): void => {
+      responses.push(message)
+      abort.abort()
+    }
+    await this.#wire.follow('lease/keepalive', { ID: lease }, onMessage, abort.signal)
+    assert(responses.length === 1, `a keep-alive has ${responses.length} responses`)
+    const ttl = Number(responses[0]!.TTL ?? 0)
+    return ttl === 0 ? { error: 'lease-not-found' } : { revision: this.#revision, ttl }
+  }
+
+  async #timeToLive(lease: Lease): Promise<OperationResult> {
+    const asked = { ID: lease, keys: true }
     const response: Response | string = await this.#wire.ask('lease/timetolive', asked)
     if (typeof response === 'string' || Number(response.grantedTTL ?? 0) === 0) return { error: 'lease-not-found' }
-    return { revision: this.#revision, keys: (response.keys ?? []).map(text).sort() }
+    const ttl = Number(response.grantedTTL)
+    return {
+      revision: this.#revision,
+      keys: (response.keys ?? []).map(text).sort(),
+      ttl,
+      isRemainderPlausible: isRemainderPlausible(Number(response.TTL), ttl),
+    }
   }
 
   /** Collects the events up to the latest revision, which has changed a key in the range. */
@@ -219,7 +277,7 @@ const rangeOf = ({ from, to }: Range): object => ({
 const put = ({ key, value, lease, keeps, prev }: Extract<Step, { op: 'put' }>): object => ({
   key: base64(key),
   value: base64(value),
-  lease: String(lease),
+  lease,
   prev_kv: prev === true,
   ignore_value: keeps === 'value',
   ignore_lease: keeps === 'lease',
@@ -293,7 +351,7 @@ const entryOf = (kv: Kv): Entry => ({
   createRevision: Number(kv.create_revision ?? 0),
   modRevision: Number(kv.mod_revision ?? 0),
   version: Number(kv.version ?? 0),
-  lease: Number(kv.lease ?? 0),
+  lease: kv.lease ?? NO_LEASE,
 })
 
 const eventOf = (event: EtcdEvent): Event => ({

@@ -1,11 +1,12 @@
 // Differential test against a real etcd: runs the same random operations on both stores and prints every difference in
 // their responses. Run it with `npm run compare-etcd -- --operations 500 --seed 1`.
 import { isDeepStrictEqual } from 'node:util'
+import { timerNumberOf } from '../../../src/kv/tables/timer-rows.ts'
 import { parseCommandLine } from '../../command-line.ts'
-import { Draw, type OperationResult, type Operation } from './operations.ts'
+import { Draw, NO_LEASE, type OperationResult, type Operation } from './operations.ts'
 import { startEtcd, startQuorateAsEtcd, type DriveMode } from './etcd.ts'
 import { deletesNestedPut, isKnownDifference } from './known-differences.ts'
-import { startQuorate } from './quorate.ts'
+import { leaseId, startQuorate } from './quorate.ts'
 
 const HELP = `npm run compare-etcd -- [--operations 500] [--seed 1] [--port 23790] [--wire] [--gateway]
 
@@ -45,7 +46,7 @@ try {
   for (let done = 0; done < operations; done++) {
     const operation = draw.operation(revision, compacted)
     // A watch has no natural end, so it ends with the event of this put.
-    if (operation.op === 'watch') await compare({ op: 'put', key: operation.range.from, value: 'end', lease: 0 })
+    if (operation.op === 'watch') await compare({ op: 'put', key: operation.range.from, value: 'end', lease: NO_LEASE })
     await compare(operation)
     if (differences >= DIFFERENCES_MAX) break
   }
@@ -63,11 +64,14 @@ async function compare(operation: Operation): Promise<void> {
   const ours = await quorate.perform(operation)
   const theirs = await expected(operation, ours)
   const isRejected = 'error' in theirs
-  count(`${operation.op}${isRejected ? `: ${theirs.error}` : ''}`)
+  count(
+    `${operation.op}${namesTimer(operation, ours) ? ' (id of a timer)' : ''}${isRejected ? `: ${theirs.error}` : ''}`,
+  )
   if (!isDeepStrictEqual(theirs, ours)) {
     if (isKnownDifference(operation, theirs, ours, compacted)) known++
     else report(operation, theirs, ours)
   }
+  if (!isRejected && theirs.lease !== undefined) draw.learn(theirs.lease)
   if (!isRejected) revision = theirs.revision
   if (operation.op === 'compact' && !isRejected) compacted = operation.revision
 }
@@ -75,8 +79,14 @@ async function compare(operation: Operation): Promise<void> {
 /** Returns etcd's result, except where README.md says that the script expects a different one. */
 async function expected(operation: Operation, ours: OperationResult): Promise<OperationResult> {
   if (deletesNestedPut(operation)) return { error: 'duplicate-key' }
+  if (operation.op === 'put-ttl' && !('error' in ours)) return await etcd.perform({ ...operation, lease: ours.lease })
   const isLongerWatch = operation.op === 'watch' && operation.revision < compacted && !('error' in ours)
   return await etcd.perform(isLongerWatch ? { ...operation, revision: compacted } : operation)
+}
+
+function namesTimer(operation: Operation, ours: OperationResult): boolean {
+  const lease = 'lease' in operation ? operation.lease : 'lease' in ours ? ours.lease : undefined
+  return timerNumberOf(leaseId(lease ?? NO_LEASE)) !== undefined
 }
 
 function count(what: string): void {

@@ -2,6 +2,13 @@
 // so that overwrites, deletes and conflicts are frequent.
 import { Prng } from '../../../src/lib/prng.ts'
 
+/** A lease id in decimal. The ids of private leases have up to 63 bits, so a number would round them. */
+export type Lease = string
+export const NO_LEASE: Lease = '0'
+
+/** In seconds. The comparison raises Quorate's threshold for timers to this TTL, so that no lease expires in a run. */
+export const MEMORY_TTL_MAX = 3_600
+
 export interface Range {
   readonly from: string
   /** Exclusive end. If undefined, the range is the single key `from`. */
@@ -24,7 +31,7 @@ export type Step =
       readonly op: 'put'
       readonly key: string
       readonly value: string
-      readonly lease: number
+      readonly lease: Lease
       /** Only the etcd API supports this option. */
       readonly keeps?: 'value' | 'lease'
       readonly prev?: boolean
@@ -57,11 +64,23 @@ export interface Search {
   readonly modified: readonly [number, number]
 }
 
+/** Puts a key with a lease of its own. */
+export interface TtlPut {
+  readonly op: 'put-ttl'
+  readonly key: string
+  readonly value: string
+  readonly ttl: number
+  /** Quorate chooses the id, and etcd then grants the same one. */
+  readonly lease?: Lease | undefined
+}
+
 export type Operation =
   | Step
-  | { readonly op: 'grant'; readonly lease: number; readonly ttl: number }
-  | { readonly op: 'revoke'; readonly lease: number }
-  | { readonly op: 'lease-keys'; readonly lease: number }
+  | TtlPut
+  | { readonly op: 'grant'; readonly lease: Lease; readonly ttl: number }
+  | { readonly op: 'revoke'; readonly lease: Lease }
+  | { readonly op: 'keep-alive'; readonly lease: Lease }
+  | { readonly op: 'time-to-live'; readonly lease: Lease }
   | { readonly op: 'compact'; readonly revision: number }
   | { readonly op: 'watch'; readonly range: Range; readonly revision: number; readonly prev: boolean }
 
@@ -71,7 +90,7 @@ export interface Entry {
   readonly createRevision: number
   readonly modRevision: number
   readonly version: number
-  readonly lease: number
+  readonly lease: Lease
 }
 
 export interface Event {
@@ -94,6 +113,10 @@ export type OperationResult =
       readonly succeeded?: boolean
       readonly results?: readonly object[]
       readonly keys?: readonly string[]
+      readonly lease?: Lease
+      /** The granted TTL in seconds. */
+      readonly ttl?: number
+      readonly isRemainderPlausible?: boolean
       readonly events?: readonly Event[]
     }
 
@@ -105,7 +128,13 @@ export interface Store {
 
 const KEYS = ['a', 'a/1', 'a/2', 'a/2/x', 'b', 'b/1', 'c', 'd/1', 'd/2', 'é']
 const PREFIXES = ['a', 'a/', 'b', 'd/', 'zz']
-const LEASES = [101, 102, 103]
+const LEASES = ['101', '102', '103']
+const TXN_DEPTH = 2
+/** Operations name this many of the latest leases of keys with a TTL, so some of them are gone. */
+const PRIVATE_LEASES = 3
+
+/** The stores count time differently, so the remaining TTL is only compared with the granted one. Both are seconds. */
+export const isRemainderPlausible = (remaining: number, ttl: number): boolean => remaining > ttl / 2 && remaining <= ttl
 
 /** Draws operations at random. Both stores must agree on the latest revision. */
 export class Draw {
@@ -113,22 +142,30 @@ export class Draw {
   /** Whether both stores are accessed through the etcd API. */
   readonly #isWire: boolean
   #values = 0
+  #privateLeases: readonly Lease[] = []
 
   constructor(seed: number, isWire: boolean) {
     this.#prng = new Prng(seed)
     this.#isWire = isWire
   }
 
+  /** Later operations name this lease of a key with a TTL. */
+  learn(lease: Lease): void {
+    this.#privateLeases = [...this.#privateLeases, lease].slice(-PRIVATE_LEASES)
+  }
+
   operation(revision: number, compacted: number): Operation {
     const kind = this.#below(100)
-    if (kind < 28) return this.#put()
-    if (kind < 38) return this.#delete()
-    if (kind < 56) return this.#get(this.#pastRevision(revision, compacted))
-    if (kind < 78) return this.#txn(2)
-    if (kind < 82) return { op: 'grant', lease: this.#pick(LEASES), ttl: 3_600 }
-    if (kind < 85) return { op: 'revoke', lease: this.#pick(LEASES) }
-    if (kind < 88) return { op: 'lease-keys', lease: this.#pick(LEASES) }
-    if (kind < 90) return { op: 'compact', revision: this.#revisionAround(revision, compacted) }
+    if (kind < 20) return this.#put(this.#lease())
+    if (kind < 30) return this.#ttlPut()
+    if (kind < 37) return this.#delete()
+    if (kind < 52) return this.#get(this.#pastRevision(revision, compacted))
+    if (kind < 74) return this.#txn(TXN_DEPTH)
+    if (kind < 78) return { op: 'grant', lease: this.#lease(), ttl: 3_600 }
+    if (kind < 82) return { op: 'revoke', lease: this.#lease() }
+    if (kind < 85) return { op: 'keep-alive', lease: this.#lease() }
+    if (kind < 90) return { op: 'time-to-live', lease: this.#lease() }
+    if (kind < 92) return { op: 'compact', revision: this.#revisionAround(revision, compacted) }
     return {
       op: 'watch',
       range: this.#range(),
@@ -140,14 +177,24 @@ export class Draw {
     }
   }
 
-  #put(): Step {
-    const lease = this.#below(4) === 0 ? this.#pick(LEASES) : 0
+  #lease(): Lease {
+    return this.#pick([...LEASES, ...this.#privateLeases])
+  }
+
+  #ttlPut(): TtlPut {
+    const ttl = MEMORY_TTL_MAX + this.#pick([0, 1, 1, 1_000])
+    return { op: 'put-ttl', key: this.#pick(KEYS), value: this.#value(), ttl }
+  }
+
+  /** The put may attach its key to `candidate`. */
+  #put(candidate: Lease): Step {
+    const lease = this.#below(3) === 0 ? candidate : NO_LEASE
     const step = { op: 'put', key: this.#pick(KEYS), value: this.#value(), lease } as const
     if (!this.#isWire) return step
     const prev = this.#below(4) === 0
     const keeps = this.#below(6)
     if (keeps === 0) return { ...step, value: '', keeps: 'value', prev }
-    return keeps === 1 ? { ...step, lease: 0, keeps: 'lease', prev } : { ...step, prev }
+    return keeps === 1 ? { ...step, lease: NO_LEASE, keeps: 'lease', prev } : { ...step, prev }
   }
 
   #delete(): Step {
@@ -174,9 +221,10 @@ export class Draw {
 
   #txn(depth: number): Step {
     const branch = (): Step[] =>
-      Array.from({ length: this.#below(4) }, () => {
+      Array.from({ length: this.#below(4) }, (_, at) => {
         const kind = this.#below(depth > 0 ? 10 : 9)
-        if (kind < 4) return this.#put()
+        // After an earlier step has detached its last key, a private lease is gone in Quorate but not in etcd.
+        if (kind < 4) return this.#put(depth === TXN_DEPTH && at === 0 ? this.#lease() : this.#pick(LEASES))
         if (kind < 6) return this.#delete()
         return kind < 9 ? this.#get(0) : this.#txn(depth - 1)
       })
@@ -192,7 +240,7 @@ export class Draw {
       createRevision: () => String(this.#below(40)),
       modRevision: () => String(this.#below(60)),
       value: () => `v${this.#below(this.#values + 1)}`,
-      lease: () => String(this.#pick([0, ...LEASES])),
+      lease: () => (this.#below(4) === 0 ? NO_LEASE : this.#lease()),
     }[target]()
     const range = this.#below(3) === 0 ? this.#range() : { from: this.#pick(KEYS), to: undefined }
     return { range, target, operator: this.#pick(operators), operand }

@@ -1,8 +1,26 @@
 // Runs operations on a three-node Quorate cluster over its native HTTP API, using the nodes in round-robin order.
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
+import type { ClusterStatus } from '../../../src/api/json/status.ts'
+import type { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { unreachable } from '../../../src/lib/assert.ts'
 import { WAIT_MS } from '../../../test/support/deadline.ts'
-import { RealCluster } from '../../../test/support/real-cluster.ts'
-import type { OperationResult, Comparison, Entry, Event, Operation, Range, Step, Store } from './operations.ts'
+import { setMemoryTtlMax } from '../../../test/support/memory-ttl.ts'
+import { LOCAL, RealCluster, until } from '../../../test/support/real-cluster.ts'
+import {
+  isRemainderPlausible,
+  MEMORY_TTL_MAX,
+  NO_LEASE,
+  type OperationResult,
+  type Comparison,
+  type Entry,
+  type Event,
+  type Lease,
+  type Operation,
+  type Range,
+  type Step,
+  type Store,
+  type TtlPut,
+} from './operations.ts'
 
 interface JsonEntry {
   readonly key: string
@@ -26,6 +44,11 @@ interface JsonTxn {
   readonly succeeded: boolean
   readonly results: readonly JsonResult[]
 }
+interface JsonLease {
+  readonly ttlMs: number
+  readonly remainingMs: number
+  readonly keys: readonly string[]
+}
 interface JsonEvent extends JsonEntry {
   readonly event: 'put' | 'delete' | 'progress' | 'compacted' | 'sync' | 'lagging'
   readonly revision: number
@@ -34,33 +57,45 @@ interface JsonEvent extends JsonEntry {
 
 /** Substitutes for etcd's default of no limit. */
 const LIMIT_MAX = 1_000
-const leaseId = (lease: number): string => lease.toString(16).padStart(16, '0')
+const BUILT_LIMITS = new URL('../../../dist/kv/limits.js', import.meta.url).href
 
-export async function startQuorate(): Promise<Store> {
-  const cluster = await RealCluster.start()
+export const leaseId = (lease: Lease): string => BigInt(lease).toString(16).padStart(16, '0')
+const leaseOf = (id: string | undefined): Lease => (id === undefined ? NO_LEASE : BigInt(`0x${id}`).toString())
+
+/** The nodes run in this process, because their threshold for timers is not a setting. */
+export async function startQuorate(): Promise<Quorate> {
+  const built = (await import(BUILT_LIMITS)) as { readonly KV_LIMITS: typeof KV_LIMITS }
+  const threshold = setMemoryTtlMax(MEMORY_TTL_MAX * 1_000, built.KV_LIMITS)
+  const cluster = await RealCluster.start({ bin: LOCAL })
+  await until('all operations are allowed', async () => {
+    const { text: status } = await cluster.nodes[0]!.http('GET', '/v1/cluster')
+    return (JSON.parse(status) as ClusterStatus).clusterVersion === CLUSTER_VERSION_MAX
+  })
   return new Quorate(
     cluster.nodes.map((node) => node.url),
-    () => cluster.close(),
+    () => cluster.close().finally(() => threshold[Symbol.dispose]()),
   )
 }
 
 class Quorate implements Store {
-  readonly #urls: readonly string[]
+  readonly urls: readonly string[]
   readonly #stop: () => Promise<void>
   #turn = 0
   #revision = 1
 
   constructor(urls: readonly string[], stop: () => Promise<void>) {
-    this.#urls = urls
+    this.urls = urls
     this.#stop = stop
   }
 
   async perform(operation: Operation): Promise<OperationResult> {
     switch (operation.op) {
       case 'put': {
-        const lease = operation.lease === 0 ? '' : `?lease=${leaseId(operation.lease)}`
+        const lease = operation.lease === NO_LEASE ? '' : `?lease=${leaseId(operation.lease)}`
         return await this.#ask('PUT', `/v1/kv/${encodeURIComponent(operation.key)}${lease}`, operation.value)
       }
+      case 'put-ttl':
+        return await this.#putWithTtl(operation)
       case 'delete':
         return await this.#ask('DELETE', `/v1/kv?${query(operation.range)}`, undefined, pickDeleted)
       case 'get':
@@ -73,10 +108,10 @@ class Quorate implements Store {
       }
       case 'revoke':
         return await this.#ask('DELETE', `/v1/leases/${leaseId(operation.lease)}`)
-      case 'lease-keys':
-        return await this.#ask('GET', `/v1/leases/${leaseId(operation.lease)}`, undefined, (body) => ({
-          keys: [...(body as { keys: string[] }).keys].sort(),
-        }))
+      case 'keep-alive':
+        return await this.#ask('POST', `/v1/leases/${leaseId(operation.lease)}/keepalive`, '{}', pickTtl)
+      case 'time-to-live':
+        return await this.#ask('GET', `/v1/leases/${leaseId(operation.lease)}`, undefined, pickLease)
       case 'compact':
         return await this.#ask('POST', '/v1/compact', JSON.stringify({ revision: operation.revision }))
       case 'watch':
@@ -91,7 +126,7 @@ class Quorate implements Store {
   }
 
   get #url(): string {
-    return this.#urls[this.#turn++ % this.#urls.length]!
+    return this.urls[this.#turn++ % this.urls.length]!
   }
 
   async #ask(
@@ -109,6 +144,15 @@ class Quorate implements Store {
     if (!response.ok) return refusal(`${method} ${path} ${body ?? ''}`, document as { code: string; detail: string })
     this.#revision = Number(response.headers.get('quorate-revision'))
     return { revision: this.#revision, ...pick(document) }
+  }
+
+  /** Reads the key afterwards, to learn the id of its lease. */
+  async #putWithTtl({ key, value, ttl }: TtlPut): Promise<OperationResult> {
+    const written = await this.#ask('PUT', `/v1/kv/${encodeURIComponent(key)}?ttl=${ttl}s`, value)
+    if ('error' in written) return written
+    return await this.#ask('GET', `/v1/kv?${query({ from: key, to: undefined })}`, undefined, (body) => ({
+      lease: leaseOf((body as JsonRange).entries?.[0]?.lease),
+    }))
   }
 
   /** Requests the count separately, because etcd counts the whole range regardless of the limit. */
@@ -196,15 +240,15 @@ function txn(step: Extract<Step, { op: 'txn' }>): object {
 }
 
 function compare({ range, target, operator, operand }: Comparison): object {
-  const value = target === 'value' ? operand : target === 'lease' ? leaseId(Number(operand)) : Number(operand)
-  const shown = target === 'lease' && operand === '0' ? '' : value
+  const value = target === 'value' ? operand : target === 'lease' ? leaseId(operand) : Number(operand)
+  const shown = target === 'lease' && operand === NO_LEASE ? '' : value
   return { ...jsonRange(range), [target]: operator === '=' ? shown : { [operator]: shown } }
 }
 
 function operation(step: Step): object {
   switch (step.op) {
     case 'put': {
-      const lease = step.lease === 0 ? {} : { lease: leaseId(step.lease) }
+      const lease = step.lease === NO_LEASE ? {} : { lease: leaseId(step.lease) }
       return { put: { key: step.key, value: step.value, ...lease } }
     }
     case 'delete':
@@ -227,7 +271,7 @@ const entryOf = (entry: JsonEntry): Entry => ({
   createRevision: entry.createRevision ?? 0,
   modRevision: entry.modRevision ?? 0,
   version: entry.version ?? 0,
-  lease: entry.lease === undefined ? 0 : Number.parseInt(entry.lease, 16),
+  lease: leaseOf(entry.lease),
 })
 
 function eventOf(event: JsonEvent, kind: 'put' | 'delete'): Event {
@@ -236,6 +280,14 @@ function eventOf(event: JsonEvent, kind: 'put' | 'delete'): Event {
 }
 
 const pickDeleted = (document: unknown): object => ({ deleted: (document as { deleted: number }).deleted })
+
+const pickTtl = (document: unknown): object => ({ ttl: (document as JsonLease).ttlMs / 1_000 })
+
+function pickLease(document: unknown): object {
+  const { keys, ttlMs, remainingMs } = document as JsonLease
+  const ttl = ttlMs / 1_000
+  return { keys: keys.toSorted(), ttl, isRemainderPlausible: isRemainderPlausible(remainingMs / 1_000, ttl) }
+}
 
 const pickTxn = (document: unknown): object => txnResult(document as JsonTxn)
 
