@@ -67,6 +67,12 @@ test('a store that is full of leases accepts every TTL from version 10, but shar
   expect(counts()).toEqual({ leases: KV_LIMITS.leasesMax - 1, timers: 3 })
 })
 
+test('a granted lease whose id could be that of a later timer needs no read of timers', () => {
+  const lease = timerId(5)
+  replica.entry([{ op: 'lease-grant', lease, ttlMs: DAY_MS }, put('a', '', { lease }), txn(put('b', '', { lease }))])
+  expect(replica.reads.flatMap(({ timers = [] }) => timers)).toEqual([])
+})
+
 test('a renamed key keeps its timer, and takes no lease', () => {
   replica.do(raise(SINCE.timers))
   replica.do(put('old', '', { ttlMs: DAY_MS }))

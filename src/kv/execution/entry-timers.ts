@@ -50,6 +50,11 @@ export class EntryTimers {
     this.#lastNumber = tables.timerTotals.lastNumber
   }
 
+  /** Whether a timer with this number may have existed before the entry, so that it must be prefetched. */
+  mayBeStored(number: TimerNumber): boolean {
+    return number <= this.#totals.lastNumber
+  }
+
   /** Puts the lease of a prefetched timer into the table, if it exists. Call it before the command changes a key. */
   load(number: TimerNumber): void {
     const { leaseTable } = this.#tables
@@ -117,14 +122,14 @@ export class EntryTimers {
 
   /** Writes the rows in slices, because a range deletion may have removed tens of thousands of timers. */
   *writeRows(entryWriter: RowWriter): Steps<void> {
-    const { lastNumber, restoredAtMs } = this.#totals
+    const { restoredAtMs } = this.#totals
     const writer = new RowWriter(this.#state)
     const numbers = [...this.#changed.keys()]
     let { count } = this.#totals
     for (let from = 0; from < numbers.length; from += KEYS_PER_SLICE) {
       if (from > 0) yield 'pause'
       const slice = numbers.slice(from, from + KEYS_PER_SLICE)
-      const timers = slice.filter((number) => number <= lastNumber)
+      const timers = slice.filter((number) => this.mayBeStored(number))
       if (timers.length > 0) yield readsOfTimers(timers)
       for (const number of slice) count += this.#writeTimer(writer, number)
     }
@@ -156,6 +161,6 @@ export class EntryTimers {
   }
 
   #stored(number: TimerNumber): KeyTimer | undefined {
-    return number > this.#totals.lastNumber ? undefined : this.#state.timer(number)
+    return this.mayBeStored(number) ? this.#state.timer(number) : undefined
   }
 }

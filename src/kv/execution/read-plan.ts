@@ -55,8 +55,11 @@ export class SharedReads implements KeyVisitor {
 
   add(command: Command): void {
     visitKeys(command, this)
-    const timer = timerNamedBy(command)
-    if (timer !== undefined) (this.#timers ??= []).push(timer)
+  }
+
+  addTimer(timer: TimerNumber): void {
+    this.#timers ??= []
+    this.#timers.push(timer)
   }
 
   key(key: KeyString, { needsValues }: KeyAccess): void {

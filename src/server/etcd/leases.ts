@@ -21,13 +21,13 @@ export const canExist = (id: string): boolean => id !== ZERO_ID && id < '8'
 
 export const seconds = (ms: number): number => Math.ceil(ms / 1_000)
 
-/** Generates an id below 2^53, because some clients parse ids as JSON numbers. */
+/** Generates an id below 2^53, because some clients parse ids as JSON numbers. It is odd, unlike those of timers. */
 function newLeaseId(): LeaseId {
   const bytes = randomBytes(8)
   bytes[0] = 0
   bytes[1]! &= 0x1f
-  const id = bytes.toString('hex')
-  return id === ZERO_ID ? newLeaseId() : id
+  bytes[7]! |= 1
+  return bytes.toString('hex')
 }
 
 export async function grant(context: RpcContext, { TTL: ttl, ID: id }: Decoded<typeof LeaseGrantRequest>) {

@@ -19,6 +19,7 @@ it("grants a lease with an id that fits a JSON number, or with the client's id",
   const { ID: id, TTL } = await lease('Grant', { TTL: 30 })
   expect(TTL).toBe(30)
   expect(BigInt(`0x${id}`)).toBeLessThan(2n ** 53n)
+  expect(BigInt(`0x${id}`) % 2n).toBe(1n)
   expect((await lease('Grant', { TTL: 1 })).TTL).toBe(2)
   const own = { TTL: 30, ID: '7000000000000001' }
   expect((await lease('Grant', own)).ID).toBe(own.ID)

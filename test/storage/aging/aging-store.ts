@@ -3,6 +3,7 @@
 import { SCALE } from './scale.ts'
 import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
 import { DEFAULT_RETENTION } from '../../../src/kv/index.ts'
+import { timerId } from '../../../src/kv/tables/timer-rows.ts'
 import { Applier } from '../../../src/node/driver/applier.ts'
 import { HistoryLimits } from '../../../src/node/time/history-limits.ts'
 import { LEVELDB_DEFAULTS } from '../../../src/storage/state-db/disk/leveldb-options.ts'
@@ -77,6 +78,7 @@ export class AgingStore {
     this.#timeMs += commands.length * SCALE
     const results = await this.#apply(commands)
     for (let due; (due = this.applier.coordination.due(this.#timeMs));) await this.#apply([due])
+    await this.#expireTimers()
     const revision = this.#history.target()
     if (revision !== undefined) {
       await this.#apply([{ op: 'compact', revision, keepsVersions: true }])
@@ -92,6 +94,14 @@ export class AgingStore {
     for (let idleChecks = 0; idleChecks < 3;) {
       await sleep(5)
       idleChecks = this.#pendingCallbacks === 0 && this.store.oldestDiskCall === undefined ? idleChecks + 1 : 0
+    }
+  }
+
+  async #expireTimers() {
+    const { timers } = this.store
+    while (timers.nextExpiryMs <= this.#timeMs) {
+      const due = (await timers.first(250)).filter(({ expiresAtMs }) => expiresAtMs <= this.#timeMs)
+      if (due.length > 0) await this.#apply([{ op: 'expire-timers', leases: due.map(({ number }) => timerId(number)) }])
     }
   }
 

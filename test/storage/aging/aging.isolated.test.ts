@@ -82,6 +82,7 @@ async function checkpoint(aging, directory, services) {
     diskMiB: bytesIn(directory) / MiB,
     memoryMiB: heldBytes() / MiB,
     leases: coordination.leaseCount,
+    timers: coordination.timerTotals.count,
     sessions: coordination.sessionCount,
     locks: coordination.heldLocks(0, Infinity).length,
     idempotencyKeys: coordination.idempotency.size,
