@@ -67,14 +67,12 @@ it(
   IS_FULL ? 0 : undefined,
 )
 
-it(
-  `most new keys need a disk lookup if the filter is never rebuilt (SEED=${SEED})`,
-  async () => {
+// This checks the soak itself, so it runs only at full size.
+if (IS_FULL)
+  it(`most new keys need a disk lookup if the filter is never rebuilt (SEED=${SEED})`, async () => {
     const needsRebuild = vi.spyOn(KeyFilter.prototype, 'needsRebuild', 'get').mockReturnValue(false)
     onTestFinished(() => needsRebuild.mockRestore())
     const rates = await soak()
     expect(rates).toEqual(rates.toSorted((a, b) => a - b))
     expect(rates.at(-1)).toBeGreaterThan(0.5)
-  },
-  IS_FULL ? 0 : undefined,
-)
+  }, 0)
