@@ -327,7 +327,7 @@ tests:
           - exp_labels: { severity: warning, job: a, store: main }
             exp_annotations:
               summary: Keys with a TTL expire 2m 0s late.
-              action: Check the free disk space. Otherwise millions of keys have expired together, and the backlog is being deleted.
+              action: Check the free disk space. Otherwise very many keys have expired together, and the backlog is being deleted.
       - { eval_time: 21m, alertname: QuorateExpiryLate }
 
   - name: a purge fails briefly, and later for a quarter of an hour

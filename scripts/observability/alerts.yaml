@@ -69,7 +69,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Keys with a TTL expire {{ $value | humanizeDuration }} late.
-          action: Check the free disk space. Otherwise millions of keys have expired together, and the backlog is being deleted.
+          action: Check the free disk space. Otherwise very many keys have expired together, and the backlog is being deleted.
 
       - alert: QuorateLimitNear
         # Each limit is 100,000. The label has the same values as in QuorateLimitReached.

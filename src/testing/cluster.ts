@@ -206,15 +206,22 @@ export class TestCluster implements AsyncDisposable {
   async advance(duration: Duration): Promise<void> {
     this.#assertOpen()
     const ms = millisecondsOf(duration)
-    // Node timers may fire late during a long advance. This saves CPU time. A leader without a majority needs
-    // punctual ticks, though, because it counts cluster time until it steps down.
+    // Node timers may fire late during a long advance. This saves CPU time.
     const stepMs = ms > 2_000 ? Math.max(20, ms / 100) : 0
     await this.#clock.advance(ms, {
       until: () => this.#isClosed,
-      stepMs: () => ([...this.#stores.values()].some((store) => store.#hasStrandedLeader()) ? 0 : stepMs),
+      stepMs: () => ([...this.#stores.values()].some((store) => store.#needsEveryTick()) ? 0 : stepMs),
       fakeTimers: fakeTimers(this.#tick),
       healthyLeader: () => this.#healthyLeaders(),
     })
+  }
+
+  /**
+   * A leader without a majority counts cluster time until it steps down. One with a backlog of expired keys deletes
+   * only some of them at each tick.
+   */
+  #needsEveryTick(): boolean {
+    return this.#hasStrandedLeader() || this.#healthyLeader()?.hasExpiryWithin(0, new Set()) === true
   }
 
   /** Whether a running leader cannot reach a majority. */

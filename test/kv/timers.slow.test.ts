@@ -49,7 +49,7 @@ test('below version 10, neither a long TTL nor a restore writes a row of timers'
   expect([...replica.state.rows().keys()].map((row) => row.slice(0, 2))).toEqual(['lk', 'll'])
 })
 
-test('a store that is full of leases accepts every TTL from version 10, but shares no timer', () => {
+test('a store that is full of leases accepts every TTL from version 10, and shares timers from a reserve', () => {
   replica.entry(times(KV_LIMITS.leasesMax, (nth) => put(`old/${nth}`, '', { ttlMs: DAY_MS })))
   const puts = [put('long', '', { ttlMs: DAY_MS }), put('short', '', { ttlMs: 50 })]
   expect(outcomes(puts)).toEqual(['too-many-leases', 'too-many-leases'])
@@ -59,12 +59,15 @@ test('a store that is full of leases accepts every TTL from version 10, but shar
   expect(outcomes(puts)).toEqual(['put', 'put'])
   expect(counts()).toEqual({ leases: KV_LIMITS.leasesMax, timers: 2 })
 
+  const { leasesMax, reservedLeases } = KV_LIMITS
+  replica.entry(times(reservedLeases, (nth) => put(`first/${nth}`, '', { ttlMs: DAY_MS })))
+  replica.entry(times(reservedLeases, (nth) => put(`second/${nth}`, '', { lease: timerId(nth + 3) })))
+  expect(counts()).toEqual({ leases: leasesMax + reservedLeases, timers: 2 })
   const [kept, shared] = [put('long', 'new', { lease: timerId(1) }), put('second', '', { lease: timerId(1) })]
-  expect(outcomes([kept, shared])).toEqual(['put', 'too-many-leases'])
+  expect(outcomes([kept, shared, put('third', '', { lease: timerId(3) })])).toEqual(['put', 'too-many-leases', 'put'])
   // Writing an old key again frees its lease.
-  replica.entry(times(2, (nth) => put(`old/${nth}`, '', { ttlMs: DAY_MS })))
-  expect(outcomes([shared, put('third', '', { lease: timerId(1) })])).toEqual(['put', 'put'])
-  expect(counts()).toEqual({ leases: KV_LIMITS.leasesMax - 1, timers: 3 })
+  replica.do(put('old/0', '', { ttlMs: DAY_MS }))
+  expect(outcomes([shared])).toEqual(['put'])
 })
 
 test('a granted lease whose id could be that of a later timer needs no read of timers', () => {

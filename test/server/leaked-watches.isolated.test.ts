@@ -104,9 +104,8 @@ it('doctor names the account, and the steps of the manual free what it holds', a
   const [permitted, denied] = [await command('status', 'doctor'), await command('metrics', 'doctor')]
   expect(permitted).toMatch(/note: n1 has 66 watches.*\n.*the account search holds 66/)
   expect(denied).toContain('note: n1 did not name its largest holders')
-  expect((await read('/v1/diagnostics')).leases.holders).toEqual([{ account: 'search', count: 2 }])
+  expect((await read('/v1/diagnostics')).leases.holders).toEqual([{ account: 'search', count: 1 }])
   await command('admin', 'auth account search --remove')
-  await command('admin', 'del --prefix search/cache/ --batches')
   expect(await command('admin', 'lease list')).toMatch(new RegExp(`${lease.id} .* search`))
   await command('admin', `lease revoke ${lease.id}`)
   expect(await read('/v1/diagnostics')).toMatchObject({ leases: { used: 0 }, watches: { used: 0 } })

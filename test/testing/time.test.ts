@@ -16,6 +16,14 @@ test('keys expire after their TTL, and not before', async () => {
   expect(await client.get('code')).toBeUndefined()
 })
 
+test.each([10_000, 3_600_000])('thousands of keys with a TTL of %i ms are gone a second after it', async (ttlMs) => {
+  await using cluster = await testCluster({ seed: 1 })
+  const client = cluster.client()
+  await Promise.all(Array.from({ length: 3_000 }, (_, nth) => client.put(`logins/${nth}`, '', { ttlMs })))
+  await cluster.advance(ttlMs + 1_000)
+  expect(await client.count()).toBe(0)
+})
+
 test('a lease stays alive for an hour, and expires when its client is isolated', async () => {
   await using cluster = await testCluster()
   const [service, reader] = [cluster.client(), cluster.client()]

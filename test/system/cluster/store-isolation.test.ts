@@ -23,9 +23,15 @@ it('while one store has run out of leases and is being compacted, another grants
   await quiet.put('a', 'second')
 
   for (let first = 0; first < LEASES_MAX; first += BATCH)
-    await Promise.all(Array.from({ length: BATCH }, (_, at) => noisy.put(`ttl/${first + at}`, '', { ttlMs: HOUR_MS })))
+    await Promise.all(
+      Array.from({ length: BATCH }, async (_, at) => {
+        await noisy.put(`leased/${first + at}`, '', { lease: await noisy.lease({ ttlMs: HOUR_MS }) })
+      }),
+    )
   const expectExhausted = async () => {
-    const response = await callWhenAvailable('PUT', `${cluster.url(stores[0], 'n1')}/v1/kv/more?ttl=1h`)
+    const response = await callWhenAvailable('POST', `${cluster.url(stores[0], 'n1')}/v1/leases`, {
+      body: { ttl: '1h' },
+    })
     expect(response.json).toMatchObject({ code: 'OVERLOADED', detail: expect.stringContaining('lease') })
   }
 
@@ -34,8 +40,8 @@ it('while one store has run out of leases and is being compacted, another grants
     await using lock = await quiet.lock('jobs', { ttlMs: HOUR_MS })
     expect(lock.token).toBeGreaterThan(token)
     token = lock.token
-    // Locks have a reserve of leases, so only a new key with a TTL shows that the limit is not shared.
-    await quiet.put(`ttl/${token}`, '', { ttlMs: HOUR_MS, fence: lock })
+    // Locks have a reserve of leases, so only a granted lease shows that the limit is not shared.
+    await quiet.put(`leased/${token}`, '', { lease: await quiet.lease({ ttlMs: HOUR_MS }), fence: lock })
     expect((await quiet.get('a', { revision: revisions.quiet })).text()).toBe('first')
   }
   const STEPS = 10
