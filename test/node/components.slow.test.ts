@@ -91,17 +91,16 @@ describe('the summary of a lease', () => {
       ),
     ])
     const { coordination } = new KvStateMachine(initialMeta(), rows)
+    const inspected = { coordination, clusterVersion: 10, timeMs: 100 }
     expect(remainingOf(coordination, lease, 100)).toBe(400)
-    expect(coordinationView(coordination, 100).leases('', 100)).toEqual([
+    expect(coordinationView(inspected).leases('', 100)).toEqual([
       { lease, account: '', ttlMs: 100, remainingMs: 400, keyCount: 50_000 },
     ])
     const summaryUs = cpuTimeOf(1_000, () => {
       remainingOf(coordination, lease, 100)
-      coordinationView(coordination, 100).leases('', 100)
+      coordinationView(inspected).leases('', 100)
     })
-    const listingUs = cpuTimeOf(10, () =>
-      expect(coordinationView(coordination, 100).lease(lease)!.keys.length).toBe(50_000),
-    )
+    const listingUs = cpuTimeOf(10, () => expect(coordinationView(inspected).lease(lease)!.keys.length).toBe(50_000))
     expect(summaryUs).toBeLessThan(listingUs / 4)
   })
 })

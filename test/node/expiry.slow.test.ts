@@ -294,7 +294,12 @@ class Bench implements ExpiryPort {
 
   get coordination(): CoordinationState {
     const due = { op: 'expire', leases: [LEASE], sessions: [] } as const
-    return { nextExpiryMs: this.nextExpiryMs, due: () => due, auth: { nextExpiryAfter: () => undefined } } as never
+    const auth = { nextExpiryAfter: () => undefined }
+    return { nextExpiryMs: this.nextExpiryMs, due: () => due, auth, timerTotals: { count: 0 } } as never
+  }
+
+  get store() {
+    return { meta: { clusterTimeMs: this.appliedTimeMs } } as never
   }
 
   at(clusterTimeMs: number): number {

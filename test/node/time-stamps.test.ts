@@ -5,12 +5,17 @@ import { recoverTimeMs, TimeCheckpoints } from '../../src/node/time/time-checkpo
 import { sequencesOf } from '../support/combinations.ts'
 
 const HOUR_MS = 3_600_000
-const coordinationOf = (nextExpiryMs, tokenMs?) => ({ nextExpiryMs, auth: { nextExpiryAfter: () => tokenMs } })
+const coordinationOf = (nextExpiryMs, tokenMs?, timerMs?) => ({
+  nextExpiryMs,
+  auth: { nextExpiryAfter: () => tokenMs },
+  timerTotals: { count: timerMs === undefined ? 0 : 1 },
+})
 
-it('the next deadline is the earlier of a lease and a token', () => {
-  for (const times of sequencesOf([undefined, 950, 10_400], 2)) {
+it('the next deadline is the earliest of a lease, a token and a timer', () => {
+  for (const times of sequencesOf([undefined, 950, 10_400], 3)) {
     const [earliest] = times.filter((ms) => ms !== undefined).sort((a, b) => a - b)
-    expect(nextDeadlineMs(coordinationOf(...times), 0)).toBe(earliest)
+    const store = { meta: { clusterTimeMs: 0 }, timers: { nextExpiryMs: times[2] ?? 0 } }
+    expect(nextDeadlineMs(coordinationOf(...times), store)).toBe(earliest)
   }
 })
 

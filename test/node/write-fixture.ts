@@ -31,7 +31,11 @@ export class WriteFixture implements WritePort {
   canServe = true
   term = 1
   auth = { mode: 'off', revision: 0, changes: 0 }
-  coordination: WritePort['coordination'] = { lease: () => undefined, lock: () => ({ holder: undefined, queue: [] }) }
+  coordination: WritePort['coordination'] = {
+    lease: () => undefined,
+    lock: () => ({ holder: undefined, queue: [] }),
+    timerOf: () => undefined,
+  }
   store: WritePort['store'] = { measure: () => ({ keys: 0, nameBytes: 0, valueBytes: 0 }) }
   refused: QuorateError | undefined
   readonly sent: Sent[] = []

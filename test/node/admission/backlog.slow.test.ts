@@ -151,6 +151,7 @@ describe('a release on another connection', () => {
   beforeEach(async () => {
     const leases = { lock: WITH_LOCK, 'with key': WITH_KEY }
     fixture.coordination = {
+      timerOf: () => undefined,
       lease: (id) => ({ keyCount: 1, keys: [id === WITH_KEY ? 'a' : 'z'] }),
       lock: (_kind, name) => ({ holder: { token: 1, lease: leases[name] ?? OTHER }, queue: [] }),
     }
