@@ -22,7 +22,7 @@ const INTRODUCTION = `# Benchmarks
 
 <!-- Generated from benchmarks.json by scripts/bench/publish. Do not edit. -->
 
-This page compares Quorate with etcd. Except for [a paced rollout](#a-paced-rollout), the [cost of maintenance](#cost-of-maintenance) and [a store of 10 GiB](#a-store-of-10-gib), all figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
+This page compares Quorate with etcd. Except for [a paced rollout](#a-paced-rollout), the [cost of maintenance](#cost-of-maintenance), [a store of 10 GiB](#a-store-of-10-gib) and [ten million keys with a TTL](#ten-million-keys-with-a-ttl), all figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
 
 ![Workloads, idle cost and failover of Quorate and etcd, as in the tables below](benchmarks.svg)`
 
