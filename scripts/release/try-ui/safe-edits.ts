@@ -168,9 +168,11 @@ export const SAFE_EDITS: Steps = {
   },
 
   async 'names the only key of a lease, and focuses the editor after a jump'(session) {
-    const { page } = session
+    const { client, page } = session
+    await client.put('safe/leased', 'a', { lease: await client.lease({ ttlMs: HOUR_MS }) })
     await session.open('#/locks/')
-    await page.getByRole('link', { name: 'safe/ttl' }).waitFor()
+    await page.getByRole('link', { name: 'safe/leased' }).waitFor()
+    assert.equal(await page.getByRole('link', { name: 'safe/ttl' }).count(), 0)
     // From another view, from another key, to the key that is already open, and from the form for a new key.
     for (const [nth, key] of ['safe/typed', 'safe/crlf', 'safe/crlf', 'safe/crlf'].entries()) {
       if (nth === 3) await session.button('New key').click()
