@@ -1,4 +1,5 @@
 // Exhausts the leases of one store and compacts its history, while another store on the same machines is in use.
+import { request } from 'undici'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
 import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
@@ -6,7 +7,7 @@ import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
 const HOUR_MS = 3_600_000
 /** The documented limit of a store. */
 const LEASES_MAX = 100_000
-const BATCH = 1_000
+const BATCH = 200
 
 let cluster: StoreCluster
 beforeAll(async () => {
@@ -22,16 +23,21 @@ it('while one store has run out of leases and is being compacted, another grants
   await noisy.put('a', 'second')
   await quiet.put('a', 'second')
 
-  for (let first = 0; first < LEASES_MAX; first += BATCH)
-    await Promise.all(
-      Array.from({ length: BATCH }, async (_, at) => {
-        await noisy.put(`leased/${first + at}`, '', { lease: await noisy.lease({ ttlMs: HOUR_MS }) })
-      }),
-    )
+  // A client holds at most 1,000 leases, so these are granted over HTTP.
+  const leases = `${cluster.url(stores[0], 'n1')}/v1/leases`
+  const grant = async () => {
+    const { statusCode, body } = await request(leases, { method: 'POST', body: '{"ttl":"1h"}' })
+    await body.dump()
+    return statusCode < 300
+  }
+  for (let granted = 0; granted < LEASES_MAX;) {
+    const batch = Array.from({ length: Math.min(BATCH, LEASES_MAX - granted) }, (_, at) => `k/${granted + at}`)
+    const [results] = await Promise.all([Promise.all(batch.map(grant)), ...batch.map((key) => noisy.put(key, ''))])
+    expect(results).toContain(true)
+    granted += results.filter(Boolean).length
+  }
   const expectExhausted = async () => {
-    const response = await callWhenAvailable('POST', `${cluster.url(stores[0], 'n1')}/v1/leases`, {
-      body: { ttl: '1h' },
-    })
+    const response = await callWhenAvailable('POST', leases, { body: { ttl: '1h' } })
     expect(response.json).toMatchObject({ code: 'OVERLOADED', detail: expect.stringContaining('lease') })
   }
 
