@@ -117,11 +117,11 @@ it('a leadership transfer does not report success if no member can take over', a
   const last = await cluster.leader()
   await Promise.all(cluster.nodes.filter((node) => node !== last).map((node) => node.stop()))
   const response = await last.http('POST', '/v1/leader/transfer')
-  // Without a quorum, the node may or may not have stepped down yet.
+  // Without a quorum, the node steps down. If that happens during the transfer, it cannot know the outcome.
   const { code, outcome } = problemOf(response)
   expect([
-    [409, 'CONFLICT'],
-    [503, 'NO_LEADER'],
-  ]).toContainEqual([response.status, code])
-  expect(outcome).toBe('not-applied')
+    [409, 'CONFLICT', 'not-applied'],
+    [409, 'CONFLICT', 'unknown'],
+    [503, 'NO_LEADER', 'not-applied'],
+  ]).toContainEqual([response.status, code, outcome])
 })
