@@ -108,3 +108,35 @@ test('overwriting a key that has a timer does not count as giving a permanent ke
   replica.entry([put('a/2', 'x'), put('a/2', 'y', { ttlMs: DAY_MS })])
   expect(replica.meta.retained.deletions).toMatchObject([{ lastLost: replica.meta.revision }])
 })
+
+test.each([
+  ['a new value', { newValue: Buffer.from('y') }, false],
+  ['no lease', { newLease: '' }, false],
+  ['a timer', { newLease: timerId(1) }, true],
+])('revising a permanent key with %s counts as giving it a TTL only if it gets one', (_, change, getsTtl) => {
+  replica.do(raise(SINCE.timers))
+  replica.entry([put('timed', '', { ttlMs: DAY_MS }), put('a/1', 'x')])
+  replica.do(txn({ op: 'revise', key: 'a/1', wantsPrevious: false, ...change }))
+  expect(replica.meta.retained.deletions !== undefined).toBe(getsTtl)
+})
+
+test('a large expiry pauses more often than a small one', () => {
+  replica.do(raise(SINCE.timers))
+  replica.entry(times(901, (nth) => put(`k${nth}`, '', { ttlMs: DAY_MS })))
+  const pausesOf = (leases) => {
+    let pauses = 0
+    replica.onPause = () => pauses++
+    replica.entry([{ op: 'expire-timers', leases }], DAY_MS)
+    return pauses
+  }
+  expect(pausesOf([timerId(901)])).toBe(0)
+  expect(pausesOf(times(900, (nth) => timerId(nth + 1)))).toBe(3)
+})
+
+test('a timer counts as stored on disk only while it is not in the table of leases', () => {
+  replica.do(raise(SINCE.timers))
+  replica.do(put('a', '', { ttlMs: DAY_MS }))
+  expect(replica.coordination.timerOf(timerId(1))).toBe(1)
+  replica.do(put('b', '', { lease: timerId(1) }))
+  expect(replica.coordination.timerOf(timerId(1))).toBeUndefined()
+})
