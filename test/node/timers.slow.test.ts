@@ -1,5 +1,6 @@
 // Keys whose TTL is on disk expire on time, whatever happens to the leader, and an idle cluster stays idle.
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { QuorateError } from '../../src/api/errors.ts'
 import { timerId } from '../../src/kv/tables/timer-rows.ts'
 import { put } from '../kv/replica.ts'
 import { CapturedResult, MemoryCluster } from '../support/memory-cluster.ts'
@@ -132,4 +133,30 @@ it('an idle cluster writes and scans nothing, and keeps its time when all nodes 
   const { entry } = await call(cluster.leader, 'read', 'k', READ)
   const remainingMs = cluster.node(cluster.leader).leaseTtlMs(entry.lease, entry.expiresAtMs)
   expect(cluster.clock.now() + remainingMs - (sentAtMs + DAY_MS)).toSatisfy((ms) => ms >= -1 && ms < 6_000)
+})
+
+it('keys that expire in quick succession share a scan of the disk and a revision', async () => {
+  for (let nth = 0; nth < 100; nth++) await write(put(`k${nth}`, '', { ttlMs: TTL_MS + nth * 10 }))
+  const { revision } = metaOf()
+  await cluster.until(() => metaOf().revision > revision, 2 * TTL_MS)
+  const firstMs = cluster.clock.now()
+  await cluster.until(() => metaOf().liveKeys === 0, 2 * TTL_MS)
+  expect(metaOf().revision - revision).toBeLessThanOrEqual(2 + (cluster.clock.now() - firstMs) / 100)
+})
+
+it('a leader starts no second scan while the disk has not answered the first', async () => {
+  await write(put('k', '', { ttlMs: TTL_MS }))
+  await cluster.advance(TTL_MS - 1_000)
+  let scans = 0
+  cluster.states.get(cluster.leader).current.timers.first = () => (scans++, Promise.withResolvers().promise)
+  await cluster.advance(5_000)
+  expect(scans).toBe(1)
+})
+
+it('a read fails if the TTL of its key cannot be read', async () => {
+  await write(put('k', '', { ttlMs: DAY_MS }))
+  const { timers } = cluster.states.get(cluster.leader).current
+  timers.known = () => undefined
+  timers.read = () => Promise.reject(new Error('the disk has failed'))
+  expect(await call(cluster.leader, 'read', 'k', READ)).toBeInstanceOf(QuorateError)
 })

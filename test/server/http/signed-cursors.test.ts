@@ -76,7 +76,9 @@ describe.each([
     const { get, next, become } = await openUsers(path)
     const cursor = await next()
     become({ store: 'main 0123456789abcdef' })
-    expectInjectedProblem(await get(cursor), 410, 'COMPACTED')
+    const response = await get(cursor)
+    expectInjectedProblem(response, 410, 'COMPACTED')
+    expect(response.json().compactRevision).toBe(0)
   })
 
   it('can be retried elsewhere if the member does not know the ID of its store', async () => {
