@@ -39,6 +39,12 @@ export class BacklogTimer {
 
   #record(durationMs: number): void {
     if (this.#durationsMs.push(durationMs) > DURATIONS_MAX) this.#durationsMs.shift()
-    this.#usualMs = this.#durationsMs.toSorted((a, b) => b - a)[1] ?? 0
+    // This runs for every entry, and sorting would take much longer.
+    let longestMs = 0
+    this.#usualMs = 0
+    for (const ms of this.#durationsMs) {
+      this.#usualMs = Math.max(this.#usualMs, Math.min(ms, longestMs))
+      longestMs = Math.max(longestMs, ms)
+    }
   }
 }

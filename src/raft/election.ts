@@ -17,7 +17,7 @@ import type {
 import { winsTieBreak, tickFastElection, yieldToCandidate } from './fast-election.ts'
 import { isLearner, voterIds, voteResult } from './quorum.ts'
 import { ACCEPTED, dropped, type StepOutcome } from './ready.ts'
-import type { FastElection, LeaderRole } from './roles.ts'
+import type { FastElection, LeaderRole, PreCandidateRole } from './roles.ts'
 import {
   abandonPreVote,
   becomeCandidate,
@@ -33,6 +33,8 @@ import { hasLeadershipQuorum } from './withdrawal.ts'
 
 /** A node does not campaign while a write is this many election timeouts old, so that faster nodes go first. */
 const OVERDUE_TIMEOUTS = 2
+/** A repeated pre-vote waits this much longer, because each node derives its timeout from its own measurements. */
+const REPEAT_MARGIN_HEARTBEATS = 2
 
 function isWriteOverdue(core: Core): boolean {
   return core.write !== undefined && core.write.ticks >= OVERDUE_TIMEOUTS * core.config.electionTimeoutTicks
@@ -72,7 +74,7 @@ export function tickElection(core: Core): void {
   core.electionTicks++
   const fastElection = tickFastElection(core)
   const isTimedOut = core.electionTicksLeft <= 0
-  if (!isTimedOut && fastElection === undefined) return
+  if (!isTimedOut && fastElection === undefined) return repeatEarlyPreVote(core)
   if (isPromotable(core)) preCampaign(core, isTimedOut ? undefined : fastElection)
   else if (isTimedOut) forgetLeader(core)
 }
@@ -90,11 +92,36 @@ function announceSlowCandidacy(core: Core): void {
 
 function preCampaign(core: Core, fastElection: FastElection | undefined): void {
   becomePreCandidate(core, fastElection)
+  requestPreVotes(core)
+  countPreVotes(core)
+}
+
+/**
+ * A follower near the leader may time out after 400 ms, while a distant one ignores requests for 900 ms. The minimum
+ * timeout of a pre-candidate covers its longest link, so it can tell that it has asked too early.
+ */
+function hasAskedEarly(core: Core, { fastElection, waitedTicks }: PreCandidateRole): boolean {
+  return fastElection === undefined && waitedTicks < core.timeoutTicks && isPromotable(core)
+}
+
+/**
+ * Asks again when every voter should respond, instead of waiting for the next timeout. This happens only once, and
+ * discards the earlier responses. More requests, or grants collected over a long time, depose leaders on lossy links.
+ */
+function repeatEarlyPreVote(core: Core): void {
+  const { role, timeoutTicks, config } = core
+  if (role.kind !== 'pre-candidate' || role.hasRepeated || !hasAskedEarly(core, role)) return
+  if (role.waitedTicks + core.electionTicks < timeoutTicks + REPEAT_MARGIN_HEARTBEATS * config.heartbeatTicks) return
+  role.hasRepeated = true
+  for (const id of otherVoters(core)) role.votes.delete(id)
+  requestPreVotes(core)
+}
+
+function requestPreVotes(core: Core): void {
   const last = core.log.last
   for (const to of otherVoters(core)) {
     core.out.send({ type: 'request-pre-vote', from: core.id, to, term: core.term + 1, last })
   }
-  countPreVotes(core)
 }
 
 /** A candidate counts its own vote and requests the others once its term, vote and log are durable (§3.8). */
@@ -168,6 +195,8 @@ export function handleRequestPreVote(core: Core, message: RequestPreVote): StepO
       : message.term === core.term && !isPersistingElection(core) && mayVoteFor(core, message.from, message.last)
   const isGranted = isPossible && !winsTieBreak(core, message)
   if (isGranted) yieldToCandidate(core)
+  // The repeat would coincide with the rival's request, and split the vote.
+  if (isGranted && core.role.kind === 'pre-candidate' && hasAskedEarly(core, core.role)) abandonPreVote(core, core.role)
   core.out.send({
     type: 'request-pre-vote-response',
     from: core.id,

@@ -32,7 +32,7 @@ export class Inflights {
   }
 
   add(lastIndex: LogIndex, bytes: number): void {
-    assert(!this.isFull, `an append to ${lastIndex} was sent into a full window of ${this.#count}`)
+    if (this.isFull) assert(false, `an append to ${lastIndex} was sent into a full window of ${this.#count}`)
     if (this.#count === this.#indices.length) this.#grow()
     const at = (this.#start + this.#count) % this.#indices.length
     this.#indices[at] = lastIndex

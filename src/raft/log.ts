@@ -158,7 +158,7 @@ export class RaftLog {
    * limit.
    */
   slice(first: LogIndex, bytesMax: number): readonly LogEntry[] {
-    assert(first > this.#base.index, `entry ${first} is wanted, memory begins after ${this.#base.index}`)
+    if (first <= this.#base.index) assert(false, `entry ${first} is wanted, memory begins after ${this.#base.index}`)
     const start = this.#position(first)
     let bytes = 0
     let end = start
@@ -183,7 +183,7 @@ export class RaftLog {
 
   /** Appends one entry. A leader changes its log in no other way (Leader Append-Only, §3.6.3). */
   append(entry: LogEntry): void {
-    assert(entry.index === this.lastIndex + 1, `entry ${entry.index} is appended after ${this.lastIndex}`)
+    if (entry.index !== this.lastIndex + 1) assert(false, `entry ${entry.index} is appended after ${this.lastIndex}`)
     this.#push(entry)
   }
 
@@ -201,10 +201,8 @@ export class RaftLog {
   }
 
   commitTo(index: LogIndex): void {
-    assert(
-      index <= this.lastIndex,
-      `commit index ${index} is beyond the last entry ${this.lastIndex}: was the log truncated or lost?`,
-    )
+    if (index > this.lastIndex)
+      assert(false, `commit index ${index} is beyond the last entry ${this.lastIndex}: was the log truncated or lost?`)
     while (this.#commitIndex < index) {
       this.#commitIndex++
       const bytes = entryBytes(this.#entries[this.#position(this.#commitIndex)]!)
@@ -250,10 +248,8 @@ export class RaftLog {
 
   /** The state machine has applied entries up to `index`. An index below an installed snapshot has no effect. */
   appliedTo(index: LogIndex, memoryBytesMax: number): void {
-    assert(
-      index <= this.#emittedIndex,
-      `applied ${index}, but entries were handed out only up to ${this.#emittedIndex}`,
-    )
+    if (index > this.#emittedIndex)
+      assert(false, `applied ${index}, but entries were handed out only up to ${this.#emittedIndex}`)
     while (this.#appliedIndex < index) {
       this.#appliedIndex++
       this.#unappliedBytes -= entryBytes(this.#entries[this.#position(this.#appliedIndex)]!)

@@ -61,6 +61,9 @@ export interface PreCandidateRole {
   readonly votes: Map<NodeId, boolean>
   /** Set when the node campaigns before its election timeout. */
   readonly fastElection: FastElection | undefined
+  /** The value of `Core.electionTicks` before the pre-vote began. */
+  readonly waitedTicks: number
+  hasRepeated: boolean
   /** The votes of this node's undecided election in the current term. It still wins if the missing ones arrive late. */
   readonly electionVotes: Map<NodeId, boolean> | undefined
 }

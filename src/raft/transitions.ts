@@ -36,7 +36,9 @@ export function forgetLeader(core: Core): void {
 export function becomePreCandidate(core: Core, fastElection: FastElection | undefined): void {
   assert(core.role.kind !== 'leader', 'a leader does not campaign')
   const electionVotes = electionVotesOf(core.role)
-  leaveRole(core, { kind: 'pre-candidate', votes: new Map([[core.id, true]]), fastElection, electionVotes })
+  const votes = new Map([[core.id, true]])
+  const waitedTicks = core.electionTicks
+  leaveRole(core, { kind: 'pre-candidate', votes, fastElection, electionVotes, waitedTicks, hasRepeated: false })
   if (fastElection === undefined) core.restartElectionTimer()
 }
 

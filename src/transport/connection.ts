@@ -122,7 +122,8 @@ export class PeerConnection {
 
   /** The caller must bound the queue, using `queuedBytes` or `room`. */
   send(frame: OutgoingFrame): void {
-    assert(frame.bytes <= this.#options.limits.frameBytesMax, `a frame of ${frame.bytes} bytes is too large to send`)
+    if (frame.bytes > this.#options.limits.frameBytesMax)
+      assert(false, `a frame of ${frame.bytes} bytes is too large to send`)
     if (!this.isOpen) return
     this.#options.counters.add('sent_bytes', frame.bytes)
     this.#options.pings.noteBytes(frame.bytes)

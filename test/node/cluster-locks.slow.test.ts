@@ -283,7 +283,9 @@ describe('a retried write', () => {
     expect(await cluster.must(behind, put('k', 'w', { dedup: other }))).toMatchObject({
       reason: 'idempotency-mismatch',
     })
-    expect(new Set([...cluster.nodes.values()].map((node) => node.digest().digest)).size).toBe(1)
+    const digests = () => [...cluster.nodes.values()].map((node) => node.digest())
+    await cluster.until(() => new Set(digests().map(({ appliedIndex }) => appliedIndex)).size === 1)
+    expect(new Set(digests().map(({ digest }) => digest)).size).toBe(1)
   })
 
   it('is rejected when its session has expired', async () => {

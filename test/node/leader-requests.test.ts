@@ -29,3 +29,24 @@ it('a former leader redirects its own removal', async () => {
     ok: { successor: 'leader' },
   })
 })
+
+it.each([
+  [1, ['raise-version', { to: 9, without: ['n4'] }]],
+  [2, ['transfer', { to: 'n1' }]],
+])('with %i of four members down, a follower asks an old leader for %j', async (down, request) => {
+  const names = ['n1', 'n2', 'n3', 'n4']
+  const members = names.map((name, at) => ({ id: name, name, supports: at < names.length - down ? 9 : null }))
+  const requests = []
+  const control = async (_to, kind, body) => {
+    if (kind !== 'cluster') requests.push([kind, body])
+    return { ok: { clusterVersion: 6, members } }
+  }
+  const plane = new ControlPlane(
+    { self: members[0] },
+    { transport: { control, hello: () => ({}) } },
+    { raft: { isLeader: false, leaderId: 'n2', confState: { voters: names.slice(0, 3) } } },
+    { integrity: {} },
+  )
+  await plane.requestMinimumVersion()
+  expect(requests).toEqual([request])
+})

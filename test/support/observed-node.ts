@@ -62,7 +62,7 @@ class NodeObserver {
   script: (command: ClientCommand) => CommandResult | QuorateError | undefined = () => undefined
   /** Errors that replace the results of the next writes, after the node has applied them. */
   readonly lostResults: QuorateError[] = []
-  /** While true, writes and reads of single keys wait for `release`. */
+  /** While true, writes, reads of single keys and the results of lock requests wait for `release`. */
   isHolding = false
   /** While true, the node delivers nothing to watches, and new watches do not reach it. */
   isWatchScripted = false
@@ -217,7 +217,8 @@ class NodeObserver {
     this.acquisitions.push(acquisition)
     const scripted = this.failure ?? this.script(command)
     if (scripted !== undefined) setImmediate(done, scripted)
-    const handle = scripted === undefined ? this.real.unrestricted.acquire(command, timeoutMs, done) : undefined
+    const respond: typeof done = (outcome) => this.#unlessHeld(() => done(outcome))
+    const handle = scripted === undefined ? this.real.unrestricted.acquire(command, timeoutMs, respond) : undefined
     return {
       abandon: () => {
         acquisition.isAbandoned = true

@@ -115,7 +115,8 @@ export function decodeEntry(data: Uint8Array): EntryBatch {
   for (let group = 0; group < count; group++) {
     const tag = decodeTag(reader)
     const length = reader.varint()
-    groups.push({ tag, ...decodeGroup(reader.bytes(length)) })
+    const { authStamp, commands } = decodeGroup(reader.bytes(length))
+    groups.push({ tag, authStamp, commands })
   }
   reader.end()
   return wallMs === undefined ? { clusterTimeMs, groups } : { clusterTimeMs, wallMs, groups }

@@ -14,7 +14,7 @@ import {
   type CoordinationState,
 } from '../../kv/index.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { AwaitedBytes, KeyChange, KvMeta, StepRequest } from '../../kv/types.ts'
+import type { AwaitedBytes, EntryEffects, KeyChange, KvMeta, StepRequest } from '../../kv/types.ts'
 import type { LogEntry, EntryId, LogIndex } from '../../raft/index.ts'
 import { decodeConfiguration } from '../configuration-codec.ts'
 import type { Clock, ClusterConfiguration, StateStore } from '../ports.ts'
@@ -193,31 +193,24 @@ export class Applier {
   #step(): Promise<void> | undefined {
     const entry = this.#queue[this.#head]!
     this.#current = entry
-    assert(
-      entry.index === this.appliedIndex + 1,
-      `entry ${entry.index} cannot be applied to a state at index ${this.appliedIndex}: one was skipped or repeated`,
-    )
+    if (entry.index !== this.appliedIndex + 1)
+      assert(
+        false,
+        `entry ${entry.index} cannot be applied to a state at index ${this.appliedIndex}: one was skipped or repeated`,
+      )
     const room = this.#store.room()
     if (room !== undefined) return room
     const batch = this.#decodedAhead.length > 0 ? this.#decodedAhead.shift() : decoded(entry)
     if (batch === undefined) {
       const configuration = entry.kind === 'configuration' ? decodeConfiguration(entry.data) : undefined
       const meta = this.#machine.applyNonNormal(entry)
-      this.#end(entry, {
-        batch: undefined,
-        results: [],
-        changes: [],
-        omittedBytes: 0,
-        lockChanges: [],
-        meta,
-        configuration,
-      })
+      this.#end(entry, undefined, { results: [], changes: [], omittedBytes: 0, lockChanges: [], meta }, configuration)
       return undefined
     }
     const execution = this.#machine.begin(batch, entry, this.#store, this.#port.awaitedBytes)
     const fetching = this.#execute(execution)
     if (fetching !== undefined) return this.#finishAfter(fetching, execution, entry, batch)
-    this.#end(entry, { batch, ...execution.finish() })
+    this.#end(entry, batch, execution.finish())
     return undefined
   }
 
@@ -268,7 +261,7 @@ export class Applier {
       execution.execute()
       fetching = this.#execute(execution)
     }
-    this.#end(entry, { batch, ...execution.finish() })
+    this.#end(entry, batch, execution.finish())
     this.#isMidEntry = false
     this.#runBoundaryCallbacks(true)
   }
@@ -279,14 +272,16 @@ export class Applier {
     for (const callback of callbacks) callback(isComplete)
   }
 
-  #end(entry: LogEntry, applied: Omit<AppliedEntry, 'id' | 'dataBytes'>): void {
-    this.#store.commitEntry(applied.meta, applied.configuration)
+  #end(id: LogEntry, batch: EntryBatch | undefined, effects: EntryEffects, configuration?: ClusterConfiguration): void {
+    const { results, changes, omittedBytes, lockChanges, meta } = effects
+    this.#store.commitEntry(meta, configuration)
     this.#queue[this.#head++] = undefined as never
     if (this.#head >= COMPACT_AFTER && this.#head * 2 >= this.#queue.length) {
       this.#queue = this.#queue.slice(this.#head)
       this.#head = 0
     }
-    this.#port.onApplied({ id: entry, dataBytes: entry.data.length, ...applied })
+    const dataBytes = id.data.length
+    this.#port.onApplied({ id, batch, results, changes, omittedBytes, lockChanges, meta, configuration, dataBytes })
   }
 
   #failWith(cause: unknown): void {

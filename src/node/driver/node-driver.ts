@@ -1,6 +1,9 @@
 // Drives the Raft core. Each input (a message, a tick or a completed write) updates the core. At the end of the event
 // loop turn, `#pump` processes the core's output: it sends messages, persists and applies entries, and confirms reads.
 // It never blocks and is not reentrant.
+//
+// In a stream of writes, a follower on which nobody waits defers apply, because entries cost much less when they are
+// applied together. It catches up before each sweep, and before anyone looks at its state (`applyDeferred`).
 import {
   RaftNode,
   type ConfirmedRead,
@@ -91,6 +94,8 @@ export interface DriverListener {
   onReceived(entries: readonly LogEntry[]): void
   /** Whether a timeout or an expiry may be due soon, so that ticks must not be postponed. */
   readonly hasNearDeadline: boolean
+  /** Whether commands are waiting to be proposed. Those that arrive later in this turn can still join them. */
+  readonly hasOpenEntry: boolean
   /** One or more ticks have passed. */
   onTick(): void
   /** The turn is ending. Proposals and read index requests made now are sent with this turn's messages. */
@@ -117,6 +122,7 @@ export class NodeDriver {
   #isStopped = false
   #isClearingAmnesia = false
   #hasTicked = false
+  #defersApply = false
   #ticksSinceLeaderHeard = Infinity
   #sweptAtMs = -Infinity
   #nextSweepMs = -Infinity
@@ -141,6 +147,7 @@ export class NodeDriver {
       deps.clock,
       () => this.#endTurn(),
       () => {
+        this.#defersApply = this.raft.mayDeferApply
         this.#pump()
         this.#planTicks()
       },
@@ -192,9 +199,17 @@ export class NodeDriver {
     this.#turn.request()
   }
 
+  /** Starts to apply the committed entries that have been deferred. Call it before serving a request. */
+  applyDeferred(): void {
+    if (!this.#defersApply) return
+    this.#defersApply = false
+    this.#pump()
+  }
+
   onMessage(message: Message): void {
     // A node that is about to discard its state must not become the leader, which counts as proof that it has one.
     if (!this.isActive || this.#deps.states.isDistrusted) return
+    const isReplication = message.type === 'append-entries' || message.type === 'append-entries-response'
     this.#input(() => {
       const outcome = this.raft.step(message)
       this.#noteOutcome(outcome)
@@ -203,7 +218,7 @@ export class NodeDriver {
       if (!isAccepted || message.from !== this.raft.leaderId) return
       this.#ticksSinceLeaderHeard = 0
       this.#events.onLeaderHeard('lastIndex' in message ? message.lastIndex : undefined)
-    })
+    }, isReplication)
   }
 
   onTraffic(peer: NodeId): void {
@@ -265,7 +280,9 @@ export class NodeDriver {
     if (this.#isPumping || !this.isActive) return
     this.#isPumping = true
     try {
-      for (let ready = this.raft.takeReady(); ready !== undefined; ready = this.raft.takeReady()) {
+      for (;;) {
+        const ready = this.raft.takeReady(this.#defersApply)
+        if (ready === undefined) return
         if (ready.roleChange !== undefined) this.#changeRole(ready.roleChange)
         if (ready.messages.length > 0) this.#deps.transport.send(ready.messages)
         if (ready.write !== undefined) this.#writing = this.#persist(ready.write)
@@ -303,6 +320,7 @@ export class NodeDriver {
 
   /** Stops ticks and message handling. Resolves when the pending log write has finished. */
   async stop(): Promise<void> {
+    this.applyDeferred()
     this.#halt()
     await this.#writing
   }
@@ -314,9 +332,11 @@ export class NodeDriver {
     this.#snapshots.abort()
   }
 
-  #input(change: () => void): void {
+  /** With `endsTurn`, the output is processed immediately if there is nothing that it could be batched with. */
+  #input(change: () => void, endsTurn = false): void {
     this.#ticker.catchUp()
-    this.#run(change)
+    if (endsTurn && !this.#events.hasOpenEntry) this.#turn.endAfter(() => this.#run(change))
+    else this.#run(change)
   }
 
   #run(change: () => void): void {
@@ -336,7 +356,8 @@ export class NodeDriver {
   }
 
   #planTicks(): void {
-    if (this.isActive) this.#ticker.plan(Math.min(this.raft.ticksUntilDue, this.#postponedTicksMax()))
+    if (!this.isActive || this.#ticker.isNextPlanned) return
+    this.#ticker.plan(Math.min(this.raft.ticksUntilDue, this.#postponedTicksMax()))
   }
 
   #postponedTicksMax(): number {
@@ -367,6 +388,7 @@ export class NodeDriver {
     this.raft.reportNeededTimeout(this.#timeout.neededTicks(nowMs))
     const elapsedMs = Math.min(Math.max(nowMs - this.#sweptAtMs, SWEEP_MS), this.idleSweepMs)
     this.#sweptAtMs = nowMs
+    this.applyDeferred()
     this.#owner.onSweep(elapsedMs)
   }
 
@@ -401,7 +423,7 @@ export class NodeDriver {
       this.#isPersisting = false
       if (this.#isStopped) return
       for (const entry of write.entries) this.#compaction.onAppended(entry, entry.data.length)
-      this.#input(() => this.raft.persisted(write.id))
+      this.#input(() => this.raft.persisted(write.id), true)
     } catch (error) {
       this.fail(error)
     }

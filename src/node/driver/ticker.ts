@@ -38,12 +38,16 @@ export class Ticker {
     return this.#planned > 0 && this.#clock.now() >= this.#tickedAtMs! + this.#planned * TICK_MS
   }
 
+  /** Whether the timer is set for the very next tick. It then stays, so that a busy node does not keep replacing it. */
+  get isNextPlanned(): boolean {
+    return this.#planned === 1
+  }
+
   /** Sets the timer for the given number of ticks after the last delivered one. Call it again after each delivery. */
   plan(ticksUntilDue: number): void {
     const ticks = this.#wasLate ? 1 : ticksUntilDue
-    // A timer for the very next tick stays, so that a busy node does not replace its timer in every turn. So does
-    // one that is a little early, because the next heartbeat will postpone it.
-    if (this.#planned === 1 || (this.#planned <= ticks && 3 * this.#planned >= 2 * ticks)) return
+    // A timer that is a little early also stays, because the next heartbeat will postpone it.
+    if (this.isNextPlanned || (this.#planned <= ticks && 3 * this.#planned >= 2 * ticks)) return
     const clock = this.#clock
     const nowMs = clock.now()
     const dueMs = Math.max((this.#tickedAtMs ?? nowMs) + ticks * TICK_MS, nowMs)

@@ -19,10 +19,20 @@ export class TurnScheduler {
   request(): void {
     if (this.#isRequested) return
     this.#isRequested = true
-    this.#clock.soon(() => {
-      this.#gather()
-      this.#isRequested = false
-      this.#act()
-    })
+    this.#clock.soon(this.#end)
+  }
+
+  /** Calls `input`, and then both callbacks immediately, unless they are already scheduled for other work. */
+  endAfter(input: () => void): void {
+    if (this.#isRequested) return input()
+    this.#isRequested = true
+    input()
+    this.#end()
+  }
+
+  readonly #end = (): void => {
+    this.#gather()
+    this.#isRequested = false
+    this.#act()
   }
 }

@@ -100,6 +100,10 @@ export class Proposer {
     this.#port.requestTurn()
   }
 
+  get hasOpenEntry(): boolean {
+    return this.#groups.length > 0
+  }
+
   /** Called when this node has applied an entry. */
   onApplied(index: LogIndex): void {
     this.#groupCommit.applied(index, this.#clock.now())

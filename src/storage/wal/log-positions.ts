@@ -141,10 +141,8 @@ export class LogPositions {
   }
 
   #supersedeFrom(first: LogIndex): void {
-    assert(
-      first > this.base.index && first <= this.#last.index + 1,
-      `entries from ${first} do not continue a log of (${this.base.index}, ${this.#last.index}]`,
-    )
+    if (first <= this.base.index || first > this.#last.index + 1)
+      assert(false, `entries from ${first} do not continue a log of (${this.base.index}, ${this.#last.index}]`)
     if (first > this.#last.index) return
     for (
       let extent = this.#extents.at(-1);

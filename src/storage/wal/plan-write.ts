@@ -53,14 +53,14 @@ function termAfter(log: LogView, entries: LogWrite['entries'], index: LogIndex):
 function checkContiguous({ entries }: LogWrite): void {
   const first = entries[0]!.index
   for (const [at, { index, term }] of entries.entries()) {
-    assert(index === first + at, `entry ${index} is at position ${at} of a write from ${first}`)
-    assert(at === 0 || term >= entries[at - 1]!.term, `entry ${index} of term ${term} follows a higher term`)
+    if (index !== first + at) assert(false, `entry ${index} is at position ${at} of a write from ${first}`)
+    if (at > 0 && term < entries[at - 1]!.term) assert(false, `entry ${index} of term ${term} follows a higher term`)
   }
 }
 
 function checkContinues(last: LogIndex, base: LogIndex, first: LogIndex): void {
-  assert(first > base, `entries from ${first} would change what is compacted up to ${base}`)
-  assert(first <= last + 1, `entries from ${first} leave a gap after ${last}`)
+  if (first <= base) assert(false, `entries from ${first} would change what is compacted up to ${base}`)
+  if (first > last + 1) assert(false, `entries from ${first} leave a gap after ${last}`)
 }
 
 /** Validates a compaction. Returns the marker to write, or undefined if the log is already compacted that far. */

@@ -113,8 +113,14 @@ export class DiskRaftLog implements RaftStorage {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     const written = this.#ownWrite?.then(() => this.#start(write)) ?? this.#start(write)
     if (written === undefined) return Promise.resolve()
-    this.#outstanding = written.finally(() => (this.#outstanding = undefined))
-    return this.#outstanding
+    this.#outstanding = written
+    // This reaction is the first, so the caller can append again in its own.
+    written.then(this.#onAppended, this.#onAppended)
+    return written
+  }
+
+  readonly #onAppended = (): void => {
+    this.#outstanding = undefined
   }
 
   async beginErasure(): Promise<LogIndex> {
@@ -200,7 +206,7 @@ export class DiskRaftLog implements RaftStorage {
     const records = planWrite(this.#positions, write, this.#compaction)
     if (records.length === 0) return undefined
     this.#compaction = undefined
-    return this.#persist(records)
+    return this.#write(records).catch(this.#onWriteFailed)
   }
 
   /** Between appends, calls `prepare` and rewrites the hard state together with any requested compaction. */
@@ -216,13 +222,8 @@ export class DiskRaftLog implements RaftStorage {
     await this.#ownWrite
   }
 
-  async #persist(records: readonly LogRecord[]): Promise<void> {
-    try {
-      await this.#write(records)
-      this.#recycle()
-    } catch (error) {
-      throw this.fail(asError(error))
-    }
+  readonly #onWriteFailed = (error: unknown): never => {
+    throw this.fail(asError(error))
   }
 
   /** Writes one frame durably, then the vote file if term or vote changed. The append resolves after both. */
@@ -243,8 +244,8 @@ export class DiskRaftLog implements RaftStorage {
     const chain = isNew ? target.readUInt32LE(28) : this.#chain
     const offset = position + startBytes
     const format = records.some(changesMembers) ? FRAME_FORMAT.reconfiguring : FRAME_FORMAT.plain
-    const location = { epoch: segment.epoch, segmentOffset: offset, format }
-    const frame = { kind: 'write' as const, writeNumber, bodyBytes, chain, ...location }
+    const { epoch } = segment
+    const frame = { kind: 'write' as const, writeNumber, bodyBytes, chain, epoch, segmentOffset: offset, format }
     const bodyChecksum = sealFrame(target, startBytes, frame)
     const endBytes = startBytes + paddedFrameBytes(bodyBytes)
     if (isNew) this.#unlisted = segment
@@ -255,21 +256,21 @@ export class DiskRaftLog implements RaftStorage {
     segment.usedBytes = position + endBytes
     this.#writeNumber = writeNumber
     this.#chain = bodyChecksum
-    await this.#take(records, { segment, offset, bodyBytes, bodyChecksum, chain })
+    const { term, votedFor } = this.#hardState
+    this.#take(records, { segment, offset, bodyBytes, bodyChecksum, chain })
+    if (term !== this.#hardState.term || votedFor !== this.#hardState.votedFor)
+      await this.#voteFile.write(this.#hardState)
     if (isNew) this.#files.prepareNext(segment.sequence + 1)
+    this.#recycle()
   }
 
   /** Applies durable records to the state in memory. */
-  async #take(records: readonly LogRecord[], frame: FrameLocation): Promise<void> {
+  #take(records: readonly LogRecord[], frame: FrameLocation): void {
     for (const record of records) {
       switch (record.kind) {
-        case 'hard-state': {
-          const before = this.#hardState
+        case 'hard-state':
           this.#hardState = record.hardState
-          if (before.term === record.hardState.term && before.votedFor === record.hardState.votedFor) break
-          await this.#voteFile.write(record.hardState)
           break
-        }
         case 'entries':
           this.#positions.append(record.entries, frame)
           break

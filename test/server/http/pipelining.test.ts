@@ -101,6 +101,7 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     node.isHolding = true
     connection.socket.end(text('POST /v1/locks/a', '{"ttl":"5m"}'))
     expect(String(await connection.closed())).toBe('')
+    await eventually(() => node.acquisitions.map(({ isAbandoned }) => isAbandoned)).toEqual([true])
     node.release()
   })
 

@@ -17,7 +17,7 @@ import { chooseCore, dueChange, heal, healOnly, reinforce } from './healing.ts'
 import { idleScenario, runIdle } from './idle-scenario.ts'
 import { Nemesis } from './nemesis.ts'
 import { Operators } from './operators.ts'
-import { finishUpgrade } from './upgrade.ts'
+import { finishUpgrade, upgradeExcluded } from './upgrade.ts'
 import type { SituationCounts } from './situations.ts'
 import { SlowRun } from './slow/scenario.ts'
 import { slowScenario } from './slow/slowness.ts'
@@ -211,6 +211,7 @@ async function recover(cluster: SimulatedCluster, workload: Workload, prng: Prng
     for (const member of members) if (member.isSound) heal(member)
   }
   const core = await reinforce(cluster, chosen)
+  upgradeExcluded(cluster, core)
   const probe = workload.mustWrite('k0', 2_000)
   if (!(await world.run(PROGRESS_WITHIN_MS, () => probe.isDone)))
     world.violate(`a healed majority made no progress within ${PROGRESS_WITHIN_MS} simulated ms: ${cluster.describe()}`)

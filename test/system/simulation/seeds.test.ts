@@ -41,6 +41,12 @@ describe('a cluster under faults keeps its guarantees', () => {
 
   it('seed 270105100 lets a waiter whose reads fail claim its turn', async () => expectPassed(await runSeed(270105100)))
 
+  it('seed 270109129 upgrades the reachable members beyond a majority', async () =>
+    expectPassed(await runSeed(270109129)))
+
+  it('seed 270109169 asks a leader of the previous release to finish the upgrade', async () =>
+    expectPassed(await runSeed(270109169)))
+
   for (const seed of CHANGES) {
     it(`seed ${seed} with --changes`, async () =>
       expectPassed(await runSeed(seed, { isAboutChanges: true }), '--changes '))

@@ -35,6 +35,12 @@ export function startUpgrade(cluster: SimulatedCluster, prng: Prng, timers: Time
     })
 }
 
+/** A member that was left out of `upgrade finish` can return only with the new release. */
+export function upgradeExcluded({ observer }: SimulatedCluster, core: readonly Member[]): void {
+  if (observer.oracle.versions.version <= PREVIOUS_VERSION_MAX) return
+  for (const member of core) if (member.isPrevious) member.changeRelease(20)
+}
+
 /** One upgraded member must suffice for the minimum version. Then the others follow, and an operator finishes. */
 export async function finishUpgrade(cluster: SimulatedCluster, core: readonly Member[]): Promise<void> {
   const { world, observer, swarm } = cluster
@@ -45,7 +51,11 @@ export async function finishUpgrade(cluster: SimulatedCluster, core: readonly Me
   if (!(await world.run(RAISE_WITHIN_MS, () => versions.version >= CLUSTER_VERSION_MIN)))
     world.violate(`a healed majority stays at cluster version ${versions.version}: ${cluster.describe()}`)
   if (swarm.upgrade.fromVersion === undefined) return
-  for (const member of core) if (member.isPrevious) member.changeRelease(20)
+  // After a rough start, members outside the core can be reachable too, and the leader then needs their support.
+  const isReachable = ({ info }: Member): boolean =>
+    !observer.configurations.isRemoved(info.id) && cluster.links.isOpen(core[0]!.info.id, info.id)
+  for (const member of new Set([...core, ...cluster.everybody.filter(isReachable)]))
+    if (member.isPrevious) member.changeRelease(20)
   const operator = { isDone: false }
   for (let turn = 0; !operator.isDone && turn < RAISE_WITHIN_MS / ASK_EVERY_MS; turn++) {
     requestFinish(cluster, core[turn % core.length]!, true, () => (operator.isDone = true))

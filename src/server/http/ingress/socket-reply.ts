@@ -1,6 +1,7 @@
 // Writes a fast-path response to the socket, with the same bytes that Node's server would send.
 import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
+import { asBuffer } from '../../../lib/bytes.ts'
 import type { FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 
@@ -23,6 +24,9 @@ const STATUS_LINES = new Map(
 const CLOSE = '\r\nConnection: close\r\n'
 const KEEP_ALIVE_S = HTTP_LIMITS.keepAliveTimeoutMs / 1_000
 const KEEP_ALIVE = ['\r\nConnection: keep-alive\r\nKeep-Alive: timeout=', KEEP_ALIVE_S, '\r\n'].join('')
+
+/** Up to this size, copying a body behind its head is cheaper than passing two chunks through the stream. */
+const JOINED_BYTES_MAX = 1_024
 
 /** Header names are constants in the handlers, so this map stays small. */
 const labels = new Map<string, string>()
@@ -87,6 +91,7 @@ export class SocketReply implements HttpReply {
     const socket = this.#socket
     const head = `${this.#headLines(status, headers)}\r\n`
     if (typeof body === 'string') socket.write(head + body, 'latin1')
+    else if (body.length <= JOINED_BYTES_MAX) socket.write(head + asBuffer(body).toString('latin1'), 'latin1')
     else {
       socket.cork()
       socket.write(head, 'latin1')

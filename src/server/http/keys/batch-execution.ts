@@ -124,7 +124,7 @@ export function executeSnapshot(
 
 class PendingBatch {
   readonly #node: BatchNode
-  readonly #results: BatchItemResponse[]
+  readonly #results: BatchItemResponse[] = []
   readonly #done: BatchCallback
   #waiting: number
   /** Total size of the values that are buffered until the batch completes. */
@@ -134,7 +134,8 @@ class PendingBatch {
 
   constructor(node: BatchNode, count: number, done: BatchCallback) {
     this.#node = node
-    this.#results = Array.from({ length: count })
+    // `Array.from({ length })` would take several microseconds.
+    this.#results.length = count
     this.#waiting = count
     this.#done = done
   }

@@ -25,7 +25,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
     id: 'E2',
     what: 'term and vote are lost with the segment that held them',
     patches: [
-      wal('raft-log.ts', '          await this.#voteFile.write(record.hardState)\n', ''),
+      wal('raft-log.ts', '      await this.#voteFile.write(this.#hardState)\n', '      void 0\n'),
       wal(
         'raft-log.ts',
         '      hardState: this.#hardState,\n      marker',
@@ -38,7 +38,11 @@ export const STORAGE_BUGS: readonly Bug[] = [
     id: 'L3',
     what: 'hard state, truncation and entries of one append are separate writes',
     patches: [
-      wal('raft-log.ts', 'await this.#write(records)', 'for (const record of records) await this.#write([record])'),
+      wal(
+        'raft-log.ts',
+        'return this.#write(records).catch',
+        'return (async () => { for (const record of records) await this.#write([record]) })().catch',
+      ),
     ],
     suites: [CRASH],
   },
@@ -109,8 +113,8 @@ export const STORAGE_BUGS: readonly Bug[] = [
     patches: [
       wal(
         'raft-log.ts',
-        '      this.#recycle()\n    } catch (error) {\n',
-        "      this.#recycle()\n    } catch (error) {\n      if (String(error).includes('ENOSPC')) return\n",
+        '#onWriteFailed = (error: unknown): never => {\n',
+        "#onWriteFailed = (error: unknown): void => {\n    if (String(error).includes('ENOSPC')) return\n",
       ),
     ],
     suites: ['test/storage/wal/disk-use.test.ts'],

@@ -4,6 +4,8 @@ import type { Bug } from '../bug.ts'
 
 const RULES = 'test/client/timing-rules.quick.test.ts'
 const EARLY = 'test/client/early-hedge.test.ts'
+const ZONE = 'test/client/lost-zone.test.ts'
+const UNSENT = 'test/client/unsent-writes.test.ts'
 const SOCKETS = 'test/client/host-addresses.test.ts'
 
 type Row = readonly [id: string, rule: string, harm: string, find: string, replace: string]
@@ -51,7 +53,7 @@ export const TIMING_BUGS: readonly Bug[] = [
     ['T17b', 'discovery deferral', 'checks add to an overload', '&& !hasOtherAddresses', '&& false'],
     ['T18', 'late timer', 'a busy process retries', 'lateMs: 100', 'lateMs: Infinity'],
     ['T22c', 'survey', 'every election causes one', 'waitedMs >= ATTEMPT.msMin', 'waitedMs >= 0'],
-    ['T22d', 'survey', 'a large fleet has one', ' && this.#windowMs <= SLOW_MS', ''],
+    ['T22d', 'survey', 'a large fleet has one', 'return this.#windowMs <= SLOW_MS', 'return true'],
   ]),
   ...inFile(
     'connection/timing.ts',
@@ -69,8 +71,24 @@ export const TIMING_BUGS: readonly Bug[] = [
   ),
   ...inFile(
     'connection/early-hedge.ts',
-    [['T20e', 'early hedge', 'a slow listing is sent twice', 'isPrompt ? onSilent : check', 'onSilent']],
+    [['T20e', 'early hedge', 'a slow listing is sent twice', 'isPrompt ? leave : check', 'leave']],
     EARLY,
+  ),
+  ...inFile(
+    'connection/endpoints.ts',
+    [
+      ['T22e', 'survey', 'a silent node ranks with those that have no leader', 'isSilent ? 2', 'isSilent ? 1'],
+      ['T22f', 'survey', 'a hedge does not wait for it', 'untried.every(({ isSilent }) => isSilent)', 'false'],
+    ],
+    ZONE,
+  ),
+  ...inFile(
+    'connection/unsent-write.ts',
+    [
+      ['T23a', 'unsent write', 'it waits for a silent node', 'endpoints.suspect(endpoint)', 'void 0'],
+      ['T23b', 'unsent write', 'it leaves a node that is only busy', 'endpoints.onCheckDue?.(endpoint)', 'void 0'],
+    ],
+    UNSENT,
   ),
   ...inFile('connection/upload.ts', [
     [
@@ -102,7 +120,7 @@ export const TIMING_BUGS: readonly Bug[] = [
       'mayLackLeader = !hasLeader',
       'mayLackLeader = false',
     ],
-    ['T21b', 'leader preference', 'a silent node is preferred', 'isEjected ? 2', 'isEjected ? 1'],
+    ['T21b', 'leader preference', 'a silent node is preferred', 'isEjected ? 3', 'isEjected ? 1'],
     ['T21c', 'leader preference', 'every call starts a check', '>= LEADER_CHECK_MS', '>= 0'],
     ['T22a', 'survey', 'a call tries the nodes one by one', 'untried.length <= 2', 'true'],
     ['T22b', 'survey', 'a small cluster has one', 'untried.length <= 2', 'false'],

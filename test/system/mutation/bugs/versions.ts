@@ -56,7 +56,7 @@ export const VERSION_BUGS: readonly Bug[] = [
         'this.#parts.roster.configuration.membership === undefined',
       ),
     ],
-    ...UPGRADES,
+    suites: ['test/node/upgrade.isolated.test.ts'],
   },
   {
     id: 'V6',
@@ -80,6 +80,6 @@ export const VERSION_BUGS: readonly Bug[] = [
     id: 'V8',
     what: 'a cluster stays at its old version while half of its members, including learners, are down',
     patches: [src('node/cluster/control-plane.ts', 'running.length > absent.length && ', '')],
-    ...UPGRADES,
+    suites: ['test/node/leader-requests.test.ts'],
   },
 ]
