@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import type { PreviousCopy } from '../api/json/purge.ts'
 import { machineOfMember } from '../api/stores.ts'
 import { HEX_ID } from '../lib/identifiers.ts'
-import type { Logger } from '../node/ports.ts'
+import type { Logger, StoreCopies, StoreNode } from '../node/ports.ts'
 import { STORES_DIRECTORY } from '../storage/data-directory.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
@@ -19,7 +19,7 @@ export async function findPreviousCopies(
   { name, dataDir }: Pick<NodeConfig, 'name' | 'dataDir'>,
   store: string | undefined,
   logger: Logger,
-): Promise<PreviousCopy[]> {
+): Promise<StoreCopies> {
   const machine = store === undefined ? name : machineOfMember(store, name)
   // The node of a store runs in `stores/<id>/node`.
   const root = resolve(dataDir, store === undefined ? '.' : '../../..', STORES_DIRECTORY)
@@ -28,9 +28,13 @@ export async function findPreviousCopies(
     return []
   }
   const copies: PreviousCopy[] = []
+  const storeNodes: StoreNode[] = []
   for (const id of await readdir(root).catch(unreadable)) {
     if (!HEX_ID.test(id)) continue
     const directory = join(root, id)
+    // In this order, a directory that is being set aside is found under at least one of its names.
+    const current = await storeOf(join(directory, 'node'), machine)
+    if (current !== null) storeNodes.push({ store: current, id })
     for (const entry of await readdir(directory).catch(unreadable)) {
       if (!entry.startsWith('previous-')) continue
       const path = join(directory, entry)
@@ -38,7 +42,7 @@ export async function findPreviousCopies(
       if (store === undefined || owner === null || owner === store) copies.push({ store: owner, machine, path })
     }
   }
-  return copies.slice(0, COPIES_MAX)
+  return { previousCopies: copies.slice(0, COPIES_MAX), storeNodes }
 }
 
 /** A replaced store leaves no record, so its name comes from the name of the member. Null if that is unreadable. */

@@ -55,3 +55,10 @@ export async function respondTo<R>(
     return { number, error: message, code }
   }
 }
+
+export function within<T>(timeoutMs: number, promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error('the node does not respond')), timeoutMs)
+    void promise.then(resolve, reject).finally(() => clearTimeout(timer))
+  })
+}

@@ -1,10 +1,10 @@
 // The supervisor's handle on the process of one store's node.
 import type { ChildProcess } from 'node:child_process'
-import type { Logger } from '../node/ports.ts'
+import type { Logger, MemberSearch } from '../node/ports.ts'
 import { forkChild } from '../platform/fork-child.ts'
 import { writeLogLine } from '../server/observability/logger.ts'
 import { requestShutdown } from '../platform/node-processes.ts'
-import { PendingCalls, type CallRequest, type CallResponse } from './calls.ts'
+import { PendingCalls, respondTo, within, type CallRequest, type CallResponse } from './calls.ts'
 import type { ChildRequest, ChildSetup, MachineProcesses } from './child-control.ts'
 import type { ChildReport } from '../server/catalog/reports.ts'
 
@@ -38,13 +38,16 @@ export class Child {
   readonly #queries = new Map<ChildQuery, Promise<unknown>>()
   #leadershipAttempts = LEADERSHIP_ATTEMPTS
 
-  /** `program` is the `quorate` executable. */
-  constructor(program: string, setup: ChildSetup) {
+  /** `program` is the `quorate` executable. `search` serves the only request that a child sends. */
+  constructor(program: string, setup: ChildSetup, search: (responseMs: number) => Promise<MemberSearch>) {
     const execArgv = process.execArgv.filter((flag) => !flag.startsWith('--inspect'))
     const child = forkChild(program, ['serve-store', setup.store.name], { execArgv, writeLine: writeLogLine })
     this.#process = child
     this.#calls = new PendingCalls((call) => this.send(call))
-    child.on('message', (message) => this.#calls.onResponse(message as CallResponse))
+    child.on('message', (message: CallResponse | CallRequest<number>) => {
+      if ('request' in message) void respondTo(message, search).then((response) => this.send(response))
+      else this.#calls.onResponse(message)
+    })
     this.exited = new Promise<ChildExit>((resolve) => {
       child.on('error', ({ message }) => resolve({ code: null, description: `could not be started: ${message}` }))
       child.once('exit', (code, signal) =>
@@ -60,7 +63,7 @@ export class Child {
   }
 
   /** A message can only be undeliverable if the process is exiting, which `exited` reports. */
-  send(message: ChildSetup | MachineProcesses | CallRequest<ChildRequest>): void {
+  send(message: ChildSetup | MachineProcesses | CallRequest<ChildRequest> | CallResponse): void {
     if (this.#process.connected) this.#process.send(message, () => {})
   }
 
@@ -116,11 +119,4 @@ export class Child {
     await this.exited
     clearTimeout(timer)
   }
-}
-
-function within<T>(timeoutMs: number, promise: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error('the node does not respond')), timeoutMs)
-    void promise.then(resolve, reject).finally(() => clearTimeout(timer))
-  })
 }

@@ -57,6 +57,13 @@ test('purge accepts a deleted key, even again', async () => {
     expect((await quorate('purge', 'p/secret')).stdout).toMatch(/^the earlier values of the key can no longer be read/)
 })
 
+test('purge says whether a current value stays', async () => {
+  const { revision } = await json('put', 'p/kept', 'x')
+  expect((await quorate('purge', 'p/kept')).stdout).toContain(`the current value (revision ${revision}) stays`)
+  await quorate('del', 'p/kept')
+  expect(await json('purge', 'p/kept')).toMatchObject({ currentRevision: null })
+})
+
 test('revert rejects the entries of --except that are outside its keys', async () => {
   for (const key of ['cache/a', 'e/sub', 'e/sub/cache/a']) await quorate('put', key, '1')
   const { revision } = await json('put', 'e/sub/a', '1')

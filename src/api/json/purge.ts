@@ -34,12 +34,20 @@ export const PurgeStatusAnswer = object({
   /** The progress of each member. */
   members: list<MemberPurgeStatus>(memberStatus),
   /**
-   * Old copies of a store that a purge does not erase, or absent if there are none. Each machine whose member responded
-   * lists up to 100. `main` reports the copies of all stores, and any other store only its own. They do not affect
+   * Old copies of a store that a purge does not erase, or absent if there are none. Each machine that responded lists
+   * up to 100. `main` reports the copies of all stores, and any other store only its own. They do not affect
    * `complete`.
    */
   previousCopies: optional(list<PreviousCopy>(previousCopy)),
+  /**
+   * The machines that may have a previous copy, or absent if there are none. They did not respond, or have data of the
+   * store that they have not set aside yet. They do not affect `complete`, and `main` never reports any.
+   */
+  uncheckedMachines: optional(list(text)),
 })
+
+/** The outcome of a search for previous copies on all machines. */
+export type CopySearch = Required<Pick<PurgeStatus, 'previousCopies' | 'uncheckedMachines'>>
 
 export interface PurgeResult extends Infer<typeof PurgeAnswer> {}
 export const PurgeAnswer = object({

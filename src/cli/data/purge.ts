@@ -1,20 +1,14 @@
 // `quorate purge`: erases the earlier values of a key, and reports which members have finished.
-import {
-  ClientError,
-  type Key,
-  type MemberPurgeStatus,
-  type PreviousCopy,
-  type PurgeResult,
-  type PurgeStatus,
-} from '../../client/index.ts'
+import type { Key, MemberPurgeStatus, PreviousCopy, PurgeResult, PurgeStatus } from '../../client/index.ts'
+import { issuerOf } from '../../client/errors/issuer.ts'
 import { isKnown } from '../history/matching.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { EXIT, printable, writeJson, usageError } from '../shared/output.ts'
-import { argumentBytes, isMain, withMain, runCommand, type CommandContext } from '../shared/run-command.ts'
+import { CommandFailure, EXIT, printable, writeJson, usageError } from '../shared/output.ts'
+import { argumentBytes, runCommand, type CommandContext } from '../shared/run-command.ts'
 import { WaitLine } from '../shared/wait-line.ts'
 import { suggestedCommand } from '../shared/suggested-command.ts'
-import { MAIN_STORE } from '../../api/stores.ts'
+import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import { recorded } from '../shared/outcome.ts'
 
 export interface PurgeCommandOptions extends CommonOptions {
@@ -35,18 +29,28 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
         ? undefined
         : await withElapsedTime(io, options, purgeKey(context, argumentBytes(key, options.key64, 'KEY'), options))
     const status = result ?? (await client.purgeStatus({ signal }))
-    const { previousCopies, notes: warnings } = await findCopies(status, options, signal)
-    if (options.json === true)
-      await writeJson(io, {
-        ...status,
-        ...(warnings.length > 0 && { warnings }),
-        ...(previousCopies.length > 0 && { previousCopies }),
-      })
+    // The endpoints may be those of an additional store.
+    const store = issuerOf(status)?.name ?? options.store ?? MAIN_STORE
+    const { previousCopies = [], uncheckedMachines = [] } = status
+    const warnings = [
+      ...previousCopies.map(copyWarning),
+      ...uncheckedMachines.map(
+        (name) =>
+          `${name} may have a previous copy of ${store}: it did not respond, or has not set its data aside yet. If this persists, run ${suggestedCommand(options, ['doctor'])}`,
+      ),
+    ]
+    const complete = status.complete && uncheckedMachines.length === 0
+    if (options.json === true) await writeJson(io, { ...status, ...(warnings.length > 0 && { warnings }) })
     else {
-      const lines = result === undefined ? statusLines(status) : resultLines(result, options)
+      const lines = result === undefined ? statusLines(status, store) : resultLines(result, store)
+      if (!complete) lines.push(`not finished: check again with ${suggestedCommand(options, ['purge', '--status'])}`)
       await write(io.stdout, `${[...warnings.map((text) => `warning: ${printable(text)}`), ...lines].join('\n')}\n`)
     }
-    return status.complete ? EXIT.ok : EXIT.unavailable
+    if (!complete) return EXIT.unavailable
+    // The copies that `main` reports belong to other stores, so they have no value of its key.
+    if (previousCopies.length === 0 || (result !== undefined && store === MAIN_STORE)) return EXIT.ok
+    const message = 'previous copies may still contain purged values; delete the directories in the warnings'
+    throw new CommandFailure('INCOMPLETE', EXIT.notApplied, message)
   })
 
 /** A large store takes minutes. */
@@ -65,34 +69,8 @@ async function withElapsedTime<T>(io: DataIo, { json }: CommonOptions, purging: 
   }
 }
 
-/**
- * Adds the copies on machines that no longer host the store, which only `main` can report. The store's token is not
- * sent to `main`.
- */
-async function findCopies(
-  { previousCopies: own = [] }: PurgeStatus,
-  options: CommonOptions,
-  signal: AbortSignal,
-): Promise<{ readonly previousCopies: readonly PreviousCopy[]; readonly notes: readonly string[] }> {
-  if (isMain(options)) return { previousCopies: own, notes: own.map(copyWarning) }
-  try {
-    const { previousCopies: all = [] } = await withMain(options, (main) => main.purgeStatus({ signal }))
-    const others = all
-      .filter(({ store }) => store === null || store === options.store)
-      .filter(({ machine, path }) => !own.some((copy) => copy.machine === machine && copy.path === path))
-    const previousCopies = [...own, ...others]
-    return { previousCopies, notes: previousCopies.map(copyWarning) }
-  } catch (error) {
-    // The purge has taken effect, so a failed check must not hide its result.
-    if (!(error instanceof ClientError)) throw error
-    const check = suggestedCommand(options, ['purge', '--status'], MAIN_STORE)
-    const unchecked = `machines that no longer host ${options.store} were not checked for copies of it (${error.code}): run ${check} as an administrator of main`
-    return { previousCopies: own, notes: [...own.map(copyWarning), unchecked] }
-  }
-}
-
 const copyWarning = ({ store, machine, path }: PreviousCopy): string =>
-  `${path} on ${machine} is an earlier copy of ${store ?? 'a store'}, which no purge erases: delete it unless you need its data`
+  `${path} on ${machine} is a previous copy of ${store ?? 'a store'}, which no purge erases: delete it unless you need its data`
 
 /** The files may still hold values of a key whose history was compacted, so --force purges a key that is not known. */
 async function purgeKey(context: CommandContext, key: Key, { force }: PurgeCommandOptions): Promise<PurgeResult> {
@@ -104,20 +82,21 @@ async function purgeKey(context: CommandContext, key: Key, { force }: PurgeComma
   return recorded(io, client.purge(key, { signal }))
 }
 
-function resultLines(result: PurgeResult, options: CommonOptions): string[] {
-  const { currentRevision, complete } = result
+function resultLines(result: PurgeResult, store: string): string[] {
+  const { currentRevision } = result
   const current =
     currentRevision === null
       ? 'the key has no current value'
       : `the current value (revision ${currentRevision}) stays; to erase it too, replace or delete it and purge again`
-  const check = complete ? [] : [`not finished: check with ${suggestedCommand(options, ['purge', '--status'])}`]
   const erased = 'the earlier values of the key can no longer be read'
-  return [erased, current, ...statusLines(result), BACKUPS, ...check]
+  return [erased, current, ...statusLines(result, store), BACKUPS]
 }
 
-function statusLines({ members }: PurgeStatus): string[] {
+function statusLines({ members }: PurgeStatus, store: string): string[] {
   const erased = members.filter(({ state }) => state === 'erased').map(({ name }) => name)
-  const summary = erased.length === 0 ? [] : [`no purged value is left in the files of ${erased.join(', ')}`]
+  const machines = erased.map((name) => machineOfMember(store, name)).join(', ')
+  const summary =
+    erased.length === 0 ? [] : [`no purged value is left in the files of the store ${store} on ${machines}`]
   return [...summary, ...members.flatMap(unfinishedLine)]
 }
 

@@ -1,8 +1,8 @@
-// Records which store issued a lock, a leadership or a lease.
+// Records which store issued a lock, a leadership, a lease or the status of a purge.
 import type { StoreIdentity } from '../../api/store-identity.ts'
 import { ClientError } from './client-error.ts'
 
-/** Marks a lock, leadership or lease. The symbol is registered, so that other copies of the client know it too. */
+/** Marks such an object. The symbol is registered, so that other copies of the client know it too. */
 const ISSUER = Symbol.for('quorate.issuingStore')
 
 export const setIssuer = <T extends object>(object: T, store: StoreIdentity | undefined): T =>

@@ -5,6 +5,7 @@ import { parserOf } from '../connection/responses.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest } from '../connection/requests.ts'
 import { ClientError } from '../errors/client-error.ts'
+import { setIssuer } from '../errors/issuer.ts'
 import { keyString, type Key } from '../entries/keys.ts'
 import type { CallOptions } from '../options/options.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
@@ -16,11 +17,14 @@ export async function purge(core: ClientCore, key: Key, options: CallOptions): P
   if (result.kind !== 'purged') throw unexpectedResultError('purge', result)
   const { revision, currentRevision } = result
   const status = await whileErasing(core, options).catch(progressUnknown)
-  return { revision, currentRevision: currentRevision === 0 ? null : currentRevision, ...status }
+  const purged = { revision, currentRevision: currentRevision === 0 ? null : currentRevision, ...status }
+  return setIssuer(purged, core.context.store.identity)
 }
 
-export const purgeStatus = (core: ClientCore, options: CallOptions): Promise<PurgeStatus> =>
-  core.run(readRequest('purgeStatus', '/v1/purge', parserOf(PurgeStatusAnswer)), options)
+export async function purgeStatus(core: ClientCore, options: CallOptions): Promise<PurgeStatus> {
+  const status = await core.run(readRequest('purgeStatus', '/v1/purge', parserOf(PurgeStatusAnswer)), options)
+  return setIssuer(status, core.context.store.identity)
+}
 
 async function whileErasing(core: ClientCore, options: CallOptions): Promise<PurgeStatus> {
   for (let delayMs = POLL_MS.first; ; delayMs = Math.min(2 * delayMs, POLL_MS.max)) {

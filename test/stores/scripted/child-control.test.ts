@@ -46,3 +46,35 @@ test.each([
   await control.handle({ kind: 'remove', names: ['s1.n2'], term: 3 })
   expect(changeMembers).toHaveBeenCalledTimes(count)
 })
+
+/** The node s1.n1 of a store with the id `new` and the members s1.n1 and s1.n2. */
+async function searcher() {
+  startWith.mockReset().mockResolvedValue({ node: { members: () => [{ name: 's1.n1' }, { name: 's1.n2' }] } })
+  const [call, warn] = [vi.fn(), vi.fn()]
+  const setup = { config: { name: 's1.n1', clusterToken: 'new' }, store: { name: 's1' } }
+  await new ChildControl(setup, { warn }, { call }).start()
+  return { call, warn, search: startWith.mock.calls[0][3].searchMachines }
+}
+
+test('a search finds the copies that may be of its store, and the machines that have yet to set one aside', async () => {
+  const { call, search } = await searcher()
+  const previousCopies = ['s1', null, 's2'].map((store) => ({ store, machine: 'n2', path: `/data/${store}` }))
+  const storeNodes = ['s1 new n1', 's1 old n2', 's1 new n3', 's1 old n3', 's2 other n4']
+    .map((words) => words.split(' '))
+    .map(([store, id, machine]) => ({ store, id, machine }))
+  call.mockResolvedValue({ previousCopies, uncheckedMachines: ['n5'], storeNodes })
+  expect(await search(500)).toEqual({
+    previousCopies: previousCopies.slice(0, 2),
+    uncheckedMachines: ['n5', 'n2', 'n3'],
+  })
+  expect(call.mock.calls[0][0]).toBeLessThan(500)
+})
+
+test('a search reports its own machine as unchecked if the supervisor fails or hangs', async () => {
+  const { call, warn, search } = await searcher()
+  call.mockRejectedValueOnce(new Error('not running')).mockReturnValueOnce(new Promise(() => {}))
+  for (const reason of ['not running', 'does not respond']) {
+    expect(await search(10)).toEqual({ previousCopies: [], uncheckedMachines: ['n1'] })
+    expect(warn.mock.lastCall[0].error).toContain(reason)
+  }
+})

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { catalogOwner, EMPTY_CATALOG } from '../../../src/api/stores.ts'
-import { respondTo } from '../../../src/stores/calls.ts'
+import { PendingCalls, respondTo } from '../../../src/stores/calls.ts'
 import { withRows } from '../../../src/server/catalog/catalog-changes.ts'
 import { nodeDirectory, writeRecord } from '../../../src/stores/store-directory.ts'
 import { StoreSupervisor } from '../../../src/stores/supervisor.ts'
@@ -53,6 +53,7 @@ class ScriptedChild extends EventEmitter {
   isSuspended = false
   signals = []
   requests = []
+  supervisor = new PendingCalls((call) => this.emit('message', call))
   /** Throws to reject a request. */
   onRequest = (_request) => {}
 
@@ -68,7 +69,8 @@ class ScriptedChild extends EventEmitter {
 
   send(message) {
     if (message.request === undefined) {
-      this.setup = message
+      if (message.number === undefined) this.setup = message
+      else this.supervisor.onResponse(message)
       return
     }
     this.requests.push(message.request)
@@ -129,6 +131,7 @@ export class Machine {
   readFailure = undefined
   isPortInUse = false
   authMode = 'off'
+  searchMembers = undefined
   listenOf = async (_name) => ({ host: '0.0.0.0', port: 7700 })
   /** Returns a promise to replace the result of a function of store-directory.ts. */
   onFileCall = (_name) => undefined
@@ -217,6 +220,7 @@ export class Machine {
     members: () => this.members,
     links: () => this.members,
     authMode: () => this.authMode,
+    searchMembers: (responseMs) => this.searchMembers(responseMs),
     operability: () => ({ ok: true }),
     nodeInfo: () => ({ name: 'n1', leaderName: 'n1', clusterVersion: CLUSTER_VERSION_MAX }),
     inspect: (_options, look, done) => {

@@ -1,7 +1,7 @@
 // How a supervisor recovers from failures of its children, its relay, its disk and `main`.
 import { Machine, ownRow, PERMANENT_FAILURE } from './machine.ts'
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { readRecord, storeDirectory } from '../../../src/stores/store-directory.ts'
@@ -32,6 +32,16 @@ async function hosting(fields = {}) {
 }
 
 describe('a child', () => {
+  test('can search the machines for previous copies, but only while main is running', async () => {
+    const found = { previousCopies: [], uncheckedMachines: ['n4'], storeNodes: [] }
+    const searchMembers = vi.fn(async () => found)
+    const { child, supervisor } = await hosting({ searchMembers })
+    expect(await child.supervisor.call(500)).toEqual(found)
+    expect(searchMembers).toHaveBeenCalledExactlyOnceWith(500)
+    supervisor.attach(undefined)
+    await expect(child.supervisor.call(500)).rejects.toThrow('the node of main is not running')
+  })
+
   test('gets the addresses and files of its store', async () => {
     const { child } = await new Machine({ advertise: 'https://n1', auditFile: '/log/audit.log' }).start(HOSTED)
     expect(child.setup.initialVersion).toBe(CLUSTER_VERSION_MAX)

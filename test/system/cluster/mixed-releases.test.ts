@@ -48,11 +48,14 @@ it.each([
   'the leader %s hands over to %s in the preferred zone',
   async (from, to) => {
     const cluster = await start((name) => ['--zone', name, '--leader-zones', to])
-    await lead(cluster.node(from))
-    const findings = textsOf((await quorate(cluster.node('n2'), 'doctor', '--json')).stdout)
-    expect(findings).toContainEqual(
-      expect.stringContaining(`the leader ${from} is not in the preferred zone ${to}: ${to} `),
-    )
+    // On a busy machine, an election can replace the leader before doctor has looked.
+    const findings = async () => {
+      await lead(cluster.node(from))
+      return textsOf((await quorate(cluster.node('n2'), 'doctor', '--json')).stdout)
+    }
+    await expect
+      .poll(findings, { timeout: 60_000 })
+      .toContainEqual(expect.stringContaining(`the leader ${from} is not in the preferred zone ${to}: ${to} `))
     const message = 'transferring leadership to a member in a preferred zone'
     await expect
       .poll(() => cluster.nodes.some(({ output }) => output.includes(message)), { timeout: 150_000 })
