@@ -364,13 +364,15 @@ describe('a marker', () => {
     expect(await keptAfter('y3')).toBe('d')
   })
 
-  test('with the default of 0.13.0 stays until a call passes a week or less, or its job has too many', async () => {
+  test('with the default of 0.13.0 stays until it is older than the rememberMs of a call, or its job has too many', async () => {
     const { cluster, anna } = await start()
     await anna.putJson('cron/job/old', { runOnce: true, rememberMs: 7 * DAY_MS })
     await cluster.advance('8d')
     const isKept = async (slot, rememberMs) =>
       (await anna.runOnce('job', slot, nothing, { rememberMs })) && (await slotsOf(anna)).includes('old')
-    expect([await isKept(1), await isKept(2, Infinity), await isKept(3, DAY_MS)]).toEqual([true, true, false])
+    expect([await isKept(1), await isKept(2, Infinity), await isKept(3, 20 * DAY_MS)]).toEqual([true, true, true])
+    await cluster.advance('13d')
+    expect([await isKept(4), await isKept(5, 20 * DAY_MS)]).toEqual([true, false])
   })
 
   test('is removed in any order of slots, behind any number of other keys, and never early', async () => {

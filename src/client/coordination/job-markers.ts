@@ -102,8 +102,9 @@ export async function removeOldMarkers(
   const from = Buffer.concat([start, position?.value ?? Buffer.of(), Buffer.of(0)])
   const to = prefix.replace(/\/$/, '0')
   const { entries, cursor } = await core.run(pageRequest(core, { from, to, limit: PAGE_SIZE }), call)
-  const aged = entries.filter((entry) => isOld(entry, marker?.modifiedAt, localTimeMs(core)))
-  const old = aged.filter((entry) => hasExpired(entry, rememberMs))
+  const ageOf = (entry: Entry): number => ageMs(entry, marker?.modifiedAt, localTimeMs(core))
+  const aged = entries.filter((entry) => ageOf(entry) > (parseMarker(entry)?.rememberMs ?? DEFAULT.rememberMs))
+  const old = aged.filter((entry) => hasExpired(entry, ageOf(entry), rememberMs))
   const spare = aged.filter((entry) => !old.includes(entry))
   if (spare.length > 0) {
     const count = await countKeys(core, { ...call, from: `${prefix}\0`, to })
@@ -118,19 +119,17 @@ export async function removeOldMarkers(
 
 /**
  * Whether an old marker goes regardless of their number. Releases before 0.14.0 stored their default like the option,
- * so such a marker expires only if the caller asks for no more.
+ * so such a marker expires only once it is also older than the caller's `rememberMs`.
  */
-function hasExpired(entry: Entry, calledWithMs = Infinity): boolean {
+function hasExpired(entry: Entry, markerAgeMs: number, calledWithMs = Infinity): boolean {
   const { rememberMs } = parseMarker(entry)!
-  return rememberMs === DEFAULT.rememberMs ? calledWithMs <= rememberMs : rememberMs !== undefined
+  return rememberMs === DEFAULT.rememberMs ? markerAgeMs > calledWithMs : rememberMs !== undefined
 }
 
 /** The clocks of the leader and of the clients must agree, so that a single wrong clock removes nothing early. */
-function isOld(entry: Entry, leaderTime: Date | undefined, localMs: number | undefined): boolean {
+function ageMs(entry: Entry, leaderTime: Date | undefined, localMs: number | undefined): number {
   const marker = parseMarker(entry)
-  if (marker === undefined || entry.modifiedAt === undefined || leaderTime === undefined) return false
+  if (marker === undefined || entry.modifiedAt === undefined || leaderTime === undefined) return 0
   const localAgeMs = marker.atMs === undefined || localMs === undefined ? Infinity : localMs - marker.atMs
-  return (
-    Math.min(leaderTime.getTime() - entry.modifiedAt.getTime(), localAgeMs) > (marker.rememberMs ?? DEFAULT.rememberMs)
-  )
+  return Math.min(leaderTime.getTime() - entry.modifiedAt.getTime(), localAgeMs)
 }
