@@ -41,6 +41,8 @@ export function durationPattern(): string {
  * @param defaultUnitMs The unit of a bare integer. If it is omitted, a unit is required.
  */
 export function parseDurationMs(text: string, defaultUnitMs?: number): number | undefined {
+  // The client sends its timeout in this form with every request.
+  if (/^\d{1,15}ms$/.test(text)) return Number.parseInt(text, 10)
   const ms = defaultUnitMs !== undefined && /^\d+$/.test(text) ? Number(text) * defaultUnitMs : sumOfTerms(text)
   if (ms === undefined) return undefined
   const rounded = ms === 0 ? 0 : Math.max(1, Math.round(ms))

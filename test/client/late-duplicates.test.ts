@@ -91,7 +91,9 @@ test.each(rotating(seedsOr(12)))('nothing that was released returns (seed %i)', 
   }
   network.isLost = () => false
   if (prng.chance(1, 3)) await settle(client.close())
-  const commands = network.batches.flatMap((batch) => batch.commands).filter((command) => !isReadOnlyTxn(command))
+  const commands = network.batches
+    .flatMap((batch) => batch.commands)
+    .filter((command) => command.op !== 'read' && !isReadOnlyTxn(command))
   expect(commands.filter(({ op, dedup }) => dedup === undefined && !WITHOUT_SESSION.test(op))).toEqual([])
   const opened = commands.filter(({ op }) => op === 'session-open').map(({ session }) => session)
   expect(new Set(opened).size).toBe(opened.length)

@@ -209,7 +209,11 @@ describe('the recipes', () => {
     'leader-election': { scheduler: 'lock', 'scheduler/': 'write' },
     'rate-limiter': { 'rate/': 'read write' },
     'service-registry': { 'services/web/': 'read write' },
-    'work-queue': { 'queue/': 'read write', 'results/': 'read write', 'work/': 'lock' },
+    'work-queue': { 'queue/': 'read write', 'results/': 'read write', 'dead/': 'write' },
+    'idempotent-requests': { 'balances/': 'read write', 'requests/': 'read write' },
+    'unique-index': { 'users/': 'read write', 'users-by-email/': 'read write' },
+    outbox: { 'orders/': 'write', 'outbox/': 'read write lock', 'outbox-positions/': 'read write' },
+    partitions: { 'workers/': 'read write', 'partitions/': 'lock', 'progress/': 'write' },
     'cache-invalidation': { 'prices/': 'read' },
     'migrating-from-redlock': { 'account/': 'lock' },
   }

@@ -35,7 +35,9 @@ const PATHS: [string, object, (options) => unknown][] = [
     ['get', base, (options) => client.get('k', options)],
     ['getJson', base, (options) => client.getJson('k', options)],
   ]),
-  ...[{}, { revision: 2 }].map((base) => ['getMany', base, (options) => client.getMany(['k', 'l'], options)]),
+  ['getMany', {}, (options) => client.getMany(['k', 'l'], options)],
+  // The node confirms a revision with the first key, and would read further ones as stale.
+  ['getMany', { revision: 2 }, (options) => client.getMany(['k'], options)],
   ['page', {}, (options) => client.page(options)],
   ['list', {}, (options) => readAll(client.list(options))],
   ['listPrefix', {}, (options) => readAll(client.list('k', options))],

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { KeyvQuorate } from '../../src/client/adapters/keyv.ts'
 import { quorateDriver } from '../../src/client/adapters/unstorage.ts'
 import { testCluster } from '../../src/testing/index.ts'
-import { compileRecipe, functionsOf } from '../support/docs/recipes.ts'
+import { compileRecipe, definitionsOf, functionsOf } from '../support/docs/recipes.ts'
 
 const CRON = 'run-a-cron-job-on-one-machine'
 
@@ -51,9 +51,35 @@ const RECIPES = {
     return { call: () => services.get('services/web/1') }
   },
   'work-queue': async (anchor, finished) => {
-    await other.put('queue/1', 'hello')
-    const { work } = await start([anchor, 'work', functionsOf])
-    return { call: () => work((job) => finished.then(() => job)), leaves: 'results/' }
+    const sleep = { setTimeout: (wake) => finished.then(wake) }
+    const { submit, work } = await start([anchor, 'submit, work'], sleep)
+    await submit('hello')
+    const closed = client.mirror('none/').ended.catch(() => 'done')
+    // The application does not await its worker, so the job remains for another one.
+    const working = work(() => closed, new AbortController().signal)
+    return { call: () => working, leaves: 'queue/' }
+  },
+  'idempotent-requests': async (anchor) => {
+    const { pay } = await start([anchor, 'pay', definitionsOf])
+    return { call: () => pay('r1', 'anna', 'ben', 1).catch(expectClosed), leaves: 'requests/' }
+  },
+  'unique-index': async (anchor) => {
+    const { saveUser } = await start([anchor, 'saveUser', definitionsOf])
+    return { call: () => saveUser({ id: '1', email: 'a@b' }).catch(expectClosed), leaves: 'users/' }
+  },
+  outbox: async (anchor, finished) => {
+    await other.put('outbox/1', '')
+    const { consume } = await start([anchor, 'consume', undefined, 1])
+    client.election('mailer').lead('', (leadership) => consume('mailer', leadership, () => finished))
+    return { call: () => {}, leaves: 'outbox-positions/' }
+  },
+  partitions: async (anchor, finished) => {
+    const { sharePartitions } = await start([anchor, 'sharePartitions', definitionsOf])
+    await sharePartitions(() => finished)
+    // Another worker leaves during the shutdown.
+    await other.put('workers/other', '')
+    let calls = 0
+    return { call: () => ++calls === 2 && other.delete('workers/other') }
   },
   'cache-invalidation': async (anchor) => {
     const { cached } = await start([anchor, 'cached'])

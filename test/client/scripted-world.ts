@@ -25,6 +25,7 @@ export interface SentRequest {
 export type Reaction =
   | 'silent'
   | 'unreachable'
+  | 'queued'
   | 'refused'
   | 'broken'
   | number
@@ -111,9 +112,10 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     const reaction = world.react(sent)
     if (reaction === 'refused') throw new TransportError('not-sent', `${request.endpoint} refuses connections`)
     if (reaction === 'broken') throw new TransportError('broken', 'the connection was reset')
-    if (reaction === 'unreachable') request.progress.connectStarted()
+    const isUnsent = reaction === 'unreachable' || reaction === 'queued'
+    if (isUnsent) request.progress.connectStarted(reaction === 'queued')
     await new Promise<void>((resolve, reject) => {
-      const kind = reaction === 'unreachable' ? 'not-sent' : 'broken'
+      const kind = isUnsent ? 'not-sent' : 'broken'
       request.cancellation.onCancel = () => reject(new TransportError(kind, 'cancelled'))
       if (typeof reaction !== 'string')
         clock.after(typeof reaction === 'number' ? reaction : (reaction.afterMs ?? 0), resolve)

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { VirtualClock } from '../support/virtual-clock.ts'
 import { ModelCluster, type RequestOutcome } from './model-cluster.ts'
 import { SEED } from '../support/seed.ts'
 
@@ -23,7 +24,8 @@ test('bursts larger than the session window are applied exactly once under fault
 
 test('writes that only an expired session has seen move to a new one, in order', async () => {
   await using cluster = await ModelCluster.start()
-  await using client = cluster.client({ timeoutMs: 30_000 })
+  // The clock stands still, because a hedge on a slow machine would be a second attempt with an unknown outcome.
+  await using client = cluster.client({}, { clock: new VirtualClock() })
   const digits = Array.from({ length: 1_200 }, (_, at) => String(at % 10))
   for (let time = 1; time <= 2; time++) {
     await client.put('list', '')

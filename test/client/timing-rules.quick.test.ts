@@ -507,7 +507,7 @@ describe('a node without a leader', () => {
 
   test.each([
     ['the leader has crashed', FIVE, 'refused', 0],
-    ['an early hedge succeeds', FIVE, 'silent', 0],
+    ['the leader responds just before the early hedge', FIVE, 240, 0],
     ['there are three nodes', ['a', 'b', 'c'], 'silent', 0, 1_000],
     ['the fleet is large', FIVE, 'silent', 2_000],
   ])('survey: there is none if %s', async (_, nodes, reaction, reconnectWindowMs, latencyMs = 0) => {
@@ -525,14 +525,16 @@ describe('a node without a leader', () => {
 
 describe('overload', () => {
   test.each([
-    ['kv', (world) => world.client.mirror('b', { waitForCluster: true, onProblem })],
-    ['watch', (world) => world.breakStreams()],
-  ])('background timeout: during congestion, a silent %s request gets 5 s', async (what, start) => {
+    ['kv', (world) => world.client.mirror('b', { waitForCluster: true, onProblem }), 125],
+    ['watch', (world) => world.breakStreams(), 0],
+  ])('background timeout: during congestion, a silent %s request gets 5 s', async (what, start, surveyMs) => {
     const world = await watching({ nodes: ['a', 'b', 'c', 'd', 'e'] })
     world.react = () => 'silent'
     start(world)
     await world.pass(11_000)
-    expect(gapsOf(world.timesOf(what))).toSatisfy((gaps) => gaps[0] === 1_667 && gaps.includes(5_000))
+    expect(gapsOf(world.timesOf(what))).toSatisfy(
+      (gaps) => gaps[0] === 1_667 + surveyMs && gaps.includes(5_000 + surveyMs),
+    )
   })
 
   test('reconnect jitter: streams spread over the window, and wait that long for a response', async () => {

@@ -4,10 +4,11 @@ import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../src/api/codec/batch-
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { Client, when } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
+import { VirtualClock } from '../support/virtual-clock.ts'
 import { ModelCluster } from './model-cluster.ts'
 
-/** `sent` has the requests of `client`. */
-async function start() {
+/** `sent` has the requests of `client`. By default, its clock stands still, so that a slow machine causes no hedges. */
+async function start(ports = { clock: new VirtualClock() }) {
   const cluster = await ModelCluster.start()
   const real = new UndiciTransport()
   const sent = []
@@ -19,7 +20,7 @@ async function start() {
     close: () => real.close(),
   }
   const options = { endpoints: cluster.endpoints[0], followAdvertised: false, timeoutMs: 60_000 }
-  const client = new Client(options, { transport })
+  const client = new Client(options, { transport, ...ports })
   const other = cluster.client(options)
   onTestFinished(async () => {
     await Promise.all([client.close(), other.close()])
@@ -164,7 +165,7 @@ describe('tx.add', () => {
   })
 
   test('counts only the attempt that commits', async () => {
-    const { client, other } = await start()
+    const { client, other } = await start({})
     await client.transaction(async (tx) => {
       tx.add('n')
       if ((await tx.get('a')) === undefined) await other.put('a', '')

@@ -6,14 +6,15 @@
 import type { Attempt } from './attempt.ts'
 import type { CallContext } from './call-context.ts'
 import type { ClientRequest } from './requests.ts'
-import { graceMs } from './timing.ts'
+import { graceMs, SURVEY_MS } from './timing.ts'
 
-/** Calls `onSilent` at most once, if the attempt has been silent for `waitMs`. */
+/** Calls `onSilent` at most once, if the attempt has been silent for `waitMs` and `survey` has returned false. */
 export function whenSilent(
   { clock, endpoints }: CallContext,
   attempt: Attempt,
   { isPrompt = false }: ClientRequest<unknown>,
   waitMs: number,
+  survey: () => boolean,
   onSilent: () => void,
 ): { cancel(): void } {
   const { endpoint, heardAtMs: startedMs } = attempt
@@ -28,10 +29,11 @@ export function whenSilent(
       else next()
     })
   }
+  const leave = (): void => (survey() ? ifSilentAfter(SURVEY_MS, leave) : onSilent())
   const check = (): void => {
     endpoints.onCheckDue?.(endpoint)
-    ifSilentAfter(waitMs / 2, onSilent)
+    ifSilentAfter(waitMs / 2, leave)
   }
-  ifSilentAfter(waitMs, isPrompt ? onSilent : check)
+  ifSilentAfter(waitMs, isPrompt ? leave : check)
   return { cancel: () => timer.cancel() }
 }

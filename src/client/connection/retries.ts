@@ -3,7 +3,7 @@
 import type { CallContext } from './call-context.ts'
 import type { Endpoint, Route } from './endpoints.ts'
 import type { RetryDecision } from './retry-policy.ts'
-import { backoffMs } from './timing.ts'
+import { backoffMs, isSurveyDue } from './timing.ts'
 
 export class Retries {
   readonly #context: CallContext
@@ -32,11 +32,20 @@ export class Retries {
     return this.#context.endpoints.hasUntried(this.#tried, this.#context.clock.now())
   }
 
+  /**
+   * Asks the untried endpoints whether they respond, because nodes often fail together, as when a zone is lost. Returns
+   * true while none has responded, so that `next` could only guess.
+   */
+  survey(): boolean {
+    const { endpoints, timing } = this.#context
+    return !this.#isProbe && timing.allowsSurvey && endpoints.survey(this.#tried, this.#startedMs)
+  }
+
   /** Returns the endpoint of the next attempt. */
   next(to: Route | Endpoint): Endpoint {
-    const { endpoints, clock, timing } = this.#context
+    const { endpoints, clock } = this.#context
     const nowMs = clock.now()
-    if (!this.#isProbe && timing.surveysAfter(nowMs - this.#startedMs)) endpoints.survey(this.#tried, this.#startedMs)
+    if (isSurveyDue(nowMs - this.#startedMs)) this.survey()
     const endpoint = typeof to === 'string' ? endpoints.choose(to, this.#tried, nowMs) : to
     this.#startedMs = nowMs
     this.#tried.add(endpoint)

@@ -30,6 +30,9 @@ const ATTEMPT = { msMin: 500, msMax: 5_000, slowMsMax: 10_000, abortedMsMin: 200
 /** The minimum is just below the default election timeout. */
 const EARLY_HEDGE = { msMin: 250, latencies: 4 } as const
 
+/** How long a hedge waits for the responses to a survey. A nearby node needs far less, even with a TLS handshake. */
+export const SURVEY_MS = 125
+
 /** The node's timeout is shorter by a margin, so that its response, which states the outcome, arrives in time. */
 const MARGIN = {
   call: { share: 1 / 10, msMax: 250 },
@@ -246,6 +249,11 @@ export class Timing implements DeadlineSource {
     return this.#isBusy || ms > attemptMs / 2 ? undefined : ms
   }
 
+  /** How often a write without a connection reconsiders its node. It leaves a silent node after two such intervals. */
+  unsentMs(kind: RequestKind, attemptMs: number): number {
+    return this.earlyHedgeMs(kind, attemptMs) ?? attemptMs / 2 + this.uploadMs
+  }
+
   /** The silence after which an object cancels its attempt. Once every endpoint has failed, haste is pointless. */
   objectAttemptMs(kind: RequestKind, object: TimedObject, hasBackedOff: boolean): number {
     const { timeoutMs, isExact } = this.deadline(this.objectTimeoutMs(object))
@@ -266,9 +274,9 @@ export class Timing implements DeadlineSource {
     return Math.min(this.probeMs, this.#configuredMs ?? Infinity)
   }
 
-  /** Whether a request checks the other nodes after an attempt of `waitedMs`. An ordinary election takes less time. */
-  surveysAfter(waitedMs: number): boolean {
-    return waitedMs >= ATTEMPT.msMin && this.#windowMs <= SLOW_MS
+  /** Whether a request may check all other nodes. A large fleet would flood them with connections. */
+  get allowsSurvey(): boolean {
+    return this.#windowMs <= SLOW_MS
   }
 
   /** Whether an aborted attempt was silent for unusually long. A signal may be a timeout that precedes every hedge. */
@@ -362,6 +370,9 @@ export function nodeTimeoutMs(leftMs: number, sender: keyof typeof MARGIN): numb
   const { share, msMax } = MARGIN[sender]
   return clamp(Math.floor(leftMs - Math.min(share * leftMs, msMax)), 1, WIRE_LIMITS.timeoutMsMax)
 }
+
+/** Whether an attempt that failed after `waitedMs` calls for a survey. An ordinary election takes less time. */
+export const isSurveyDue = (waitedMs: number): boolean => waitedMs >= ATTEMPT.msMin
 
 /** Whether another attempt may start after a pause. */
 export const hasTimeFor = (pauseMs: number, leftMs: number): boolean => pauseMs + LEFT_MS_MIN <= leftMs

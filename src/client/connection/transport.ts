@@ -74,8 +74,11 @@ export interface RequestProgress {
   lookupStarted(): void
   /** Reports that the lookup has ended, or that the request no longer waits for it. */
   lookupEnded(hasFailed: boolean): void
-  /** Reports that the request is waiting for a new connection. */
-  connectStarted?(): void
+  /**
+   * Reports that the request is waiting for a connection: for a handshake or, if `isQueued`, for other requests to
+   * finish. Until `connected`, it may be moved to another node.
+   */
+  connectStarted?(isQueued?: boolean): void
   /** Reports that the request has a connection. */
   connected?(): void
   /** Reports that a part of the response has arrived. */

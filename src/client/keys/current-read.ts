@@ -1,6 +1,7 @@
 // The steps around each read of current values that the application calls.
 import type { KeyRange } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
+import { isStaleRead } from '../options/option-checks.ts'
 import type { GetOptions } from '../options/options.ts'
 import { callingAttempt, type AttemptReads } from './attempt-reads.ts'
 
@@ -22,8 +23,7 @@ export function readCurrent<Options extends GetOptions, T>(
 ): Promise<T> {
   if (options.revision !== undefined) return send(options)
   // A stale read must work without a leader, which a watch needs. It can miss changes in any case.
-  const isStale = options.consistency === 'stale' || options.maxStaleMs !== undefined
-  const reading = isStale ? send(options) : core.watches.after(name, keys, options, send)
+  const reading = isStaleRead(options) ? send(options) : core.watches.after(name, keys, options, send)
   const attempt = callingAttempt(core)
   return attempt?.track(reading, (result) => record(attempt, result)) ?? reading
 }
