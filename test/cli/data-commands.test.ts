@@ -236,7 +236,7 @@ describe('status and cluster', () => {
     const [head, first, second] = stdout.toString().split('\n')
     expect(head).toMatch(/^ENDPOINT +NODE +ROLE +TERM +LEADER +REVISION/)
     expect(first).toMatch(new RegExp(`^${endpoint} +n1 +leader +${node.status().term} +n1 +${node.revision} `))
-    expect(second).toMatch(new RegExp(`^${refused} +- +no answer`))
+    expect(second).toMatch(new RegExp(`^${refused} +- +no response`))
     expect(stderr).toContain('ECONNREFUSED')
     expect(exitCode).toBe(0)
     expect(json((await quorate(['status', '--json'])).stdout)).toEqual([{ endpoint, ...node.status() }])

@@ -174,7 +174,7 @@ it('all commands name the members whose reports are missing', async () => {
       .map((row) => row.slice(0, 2).join(' '))
       .slice(1)
       .sort(),
-  ).toEqual(['n2 no answer', 'n3 no answer'])
+  ).toEqual(['n2 no response', 'n3 no response'])
 })
 
 const report = (name, writes, atMs) => ({

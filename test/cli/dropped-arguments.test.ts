@@ -177,8 +177,23 @@ it.each([
   expect((await parse('del a')).stderr).toBe('')
 })
 
+it.each(['backup list a', 'backup verify a', 'recover a', 'restore a --data-dir b --name n1 --copy'])(
+  'rejects %s if QUORATE_STORE names a store that it would not use',
+  async (line) => {
+    vi.stubEnv('QUORATE_STORE', 'orders')
+    const stderr = expect.stringContaining('QUORATE_STORE is set, but this command does not read it')
+    expect(await parse(line)).toEqual({ options: undefined, stderr })
+    for (const other of [`${line} --store orders`, 'backup verify a --all-stores', 'store list', 'get a', 'backup a'])
+      expect((await parse(other)).stderr).toBe('')
+    for (const name of ['', 'main']) {
+      vi.stubEnv('QUORATE_STORE', name)
+      expect((await parse(line)).stderr).toBe('')
+    }
+  },
+)
+
 it('accepts correct use, defaults or variables', async () => {
-  vi.stubEnv('QUORATE_STORE', 'other').stubEnv('QUORATE_CA_FILE', 'ca.pem').stubEnv('ETCDCTL_USER', 'root')
+  vi.stubEnv('QUORATE_STORE', 'main').stubEnv('QUORATE_CA_FILE', 'ca.pem').stubEnv('ETCDCTL_USER', 'root')
   vi.stubEnv('QUORATE_CI', 'true').stubEnv('QUORATE_KEY', 'config/a')
   for (const line of [
     ...callsWith((name) => name).flatMap(([words, exitCode]) => (exitCode === 0 ? [words] : [])),

@@ -1,4 +1,4 @@
-// Tests that every command uses the exit codes in docs/guides/command-line.md and prints only JSON with --json, with
+// Tests that every command uses the exit codes in docs/reference/cli.md and prints only JSON with --json, with
 // and without a running node.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'

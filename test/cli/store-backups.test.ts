@@ -102,6 +102,23 @@ it.each(['events', 'events.0', 'events.1'])('verify accepts the intact backups o
   expect(await json('backup', 'verify', place, '--store', store, '--quick')).toMatchObject({ ok: true })
 })
 
+it('verify of a directory with backup files suggests the file of the requested store', async () => {
+  const directory = join(root, 'files')
+  mkdirSync(directory)
+  const names = [
+    'n1-1.backup.tmp',
+    'orders.n1-1.backup.tmp',
+    'orders-eu.n1-1.backup',
+    'orders.n1-2.backup',
+    'z1-1.backup',
+  ]
+  for (const name of names) await writeFile(join(directory, name), '')
+  const errorFor = async (store) => (await run(['backup', 'verify', directory, '--store', store])).stderr
+  expect(await errorFor('main')).toContain(`such as ${join(directory, 'z1-1.backup')}`)
+  expect(await errorFor('orders')).toContain(`such as ${join(directory, 'orders.n1-2.backup')}`)
+  expect(await errorFor('events')).toMatch(/has no backups of store events\n/)
+})
+
 it('verify names the store of a file, and fails if it is not the expected one', async () => {
   expect(await json('backup', 'verify', fileOf('orders'), '--quick')).toMatchObject({ ok: true, store: 'orders' })
   expect(await run(['backup', 'verify', fileOf('main'), '--store', 'orders'])).toMatchObject({

@@ -29,7 +29,7 @@ export interface RecoverOptions {
 export const restoreABackup = (store: string): string =>
   store === MAIN_STORE
     ? 'restore a backup; see docs/operations/backups.md#restore'
-    : 'restore a backup; see docs/operations/store-recovery.md#restore-a-store'
+    : 'restore a backup; see docs/operations/stores.md#restore-a-store'
 
 const STORE_REMEDY = 'If it has a quorum, use "quorate store move" instead. Otherwise stop these machines first'
 

@@ -3,6 +3,7 @@
 import type { EventEmitter } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import type { Command, Option } from 'commander'
+import { MAIN_STORE } from '../../api/stores.ts'
 import { NEVER_FATAL, SETTING_NAMES, settingOf } from '../../server/config/settings.ts'
 import { misspellingOf } from '../../server/config/unknown-variables.ts'
 import { ignoredArgument, removalError } from './ignored-arguments.ts'
@@ -13,7 +14,11 @@ export function checkDroppedArguments(program: Command, argv: readonly string[])
   program.hook('preAction', (_, command) => {
     // The settings of a node have further sources, so `serve` checks them itself.
     if (command.name() === 'serve') return
-    const error = removalError(command) ?? ignoredArgument(command, command.opts()) ?? variableError(command)
+    const error =
+      removalError(command) ??
+      ignoredArgument(command, command.opts()) ??
+      variableError(command) ??
+      storeVariableError(command)
     if (error !== undefined) command.error(`error: ${error}`)
   })
 }
@@ -28,6 +33,15 @@ function variableError(command: Command): string | undefined {
       return `${misspelt} is set, but has no effect; set ${option.envVar}, or pass ${option.long}`
   }
   return undefined
+}
+
+/** The commands that read backups or data directories would use `main` instead of the store in QUORATE_STORE. */
+function storeVariableError(command: Command): string | undefined {
+  const name = process.env['QUORATE_STORE']
+  const { store, allStores } = command.opts()
+  if (!name || name === MAIN_STORE || store !== undefined || allStores === true) return undefined
+  if (!command.options.some(({ long, hidden }) => long === '--store' && !hidden)) return undefined
+  return 'QUORATE_STORE is set, but this command does not read it; unset the variable, or pass --store'
 }
 
 function observe(command: Command, argv: readonly string[]): void {
