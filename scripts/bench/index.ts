@@ -9,7 +9,7 @@ import { parseCommandLine } from '../command-line.ts'
 import { cleanUpAtExit, temporaryFolder } from './cleanup.ts'
 import { coresOf } from './format.ts'
 import { buildGoLoad } from './load/go-load.ts'
-import { ETCD3_VERSION, installEtcd3 } from './load/install-etcd3.ts'
+import { ETCD3_VERSION, installEtcd3 } from './load/npm-clients.ts'
 import { isWrkInstalled } from './load/wrk.ts'
 import { FLEET_FAULTS } from './parts/fleet/faults.ts'
 import type { BenchContext, Part } from './parts/part.ts'
@@ -22,11 +22,14 @@ import { publish } from './publish/files.ts'
 import { failuresOf, markdown, writeReport, type NamedResult, type RunDescription } from './report.ts'
 import { runPart } from './run-part.ts'
 import { findEtcd } from './systems/etcd.ts'
+import { findNats } from './systems/nats.ts'
 import { baselineIn, quorate } from './systems/quorate.ts'
+import type { BasicStore } from './systems/system.ts'
+import { findZooKeeper } from './systems/zookeeper.ts'
 
 /** Published results need at least these rounds, faults and warm-up. */
-const DEFAULT = { rounds: 7, seconds: 2, faults: 7, 'warm-up': 100, churn: 10_000, minutes: 70 }
-const SHORT = { ...DEFAULT, rounds: 1, seconds: 1, faults: 3, 'warm-up': 10 }
+const DEFAULT = { rounds: 5, seconds: 1, faults: 5, 'warm-up': 100, churn: 5_000, minutes: 40 }
+const SHORT = { ...DEFAULT, rounds: 1, faults: 3, 'warm-up': 10 }
 
 /** The share of `--minutes` that is kept for the build before the run, and for the cleanup after it. */
 const RESERVE_MS = 25_000
@@ -37,8 +40,6 @@ const MACHINES_MAX = 30
 const FLEET = { clients: '3000,5000,8000', tlsClients: '1000,2000,4000', pauses: '20' }
 const ISOLATION_KEYS = 100_000
 const DEFAULT_REQUESTS = 'http-put,http-get,grpc-put,grpc-get'
-/** The fleet part measures idle clients too. */
-const DEFAULT_WORKLOADS = [...WORKLOADS.keys()].filter((key) => key !== 'idle').join(',')
 const ALL_JOBS = JOBS.map(({ name }) => name).join(',')
 const ALL_REQUESTS = REQUEST_IDS.join(',')
 const ALL_WORKLOADS = [...WORKLOADS.keys()].join(',')
@@ -55,14 +56,15 @@ const RUNS = {
 
 const HELP = `npm run bench -- [options]
 
-Measures a cluster of Quorate on this machine, and one of etcd if it is installed, in turns and with fresh data. Prints the
-results, and writes results.md and results.json to a folder. Without options it runs the parts that docs/internals/benchmarks.md publishes.
+Measures a cluster of Quorate on this machine, and those of etcd, NATS KV and ZooKeeper if they are installed, in turns
+and with fresh data. Prints the results, and writes results.md and results.json to a folder. Without options it runs
+the parts that docs/internals/benchmarks.md publishes.
 
-  --publish        also write docs/internals/benchmarks.json, and generate the page, its chart and the README's tables
+  --publish        also write docs/internals/benchmarks.json, and generate the page, its chart and the README's table
   --minutes N      time limit of the whole run (${DEFAULT.minutes})
-  --short          a first impression in about two minutes: fewer parts, one round of one second
+  --short          a first impression in about two minutes: fewer parts, and one round
   --baseline DIR   also measure the Quorate that is built in this checkout, in all parts except scaling and profile
-  --no-etcd        leave out etcd and its clients
+  --quorate-only   leave out the other stores and their clients
   --only A,B       only these parts
   --profile        the same as --only profile
   --rounds N       repetitions of each measurement (${DEFAULT.rounds})
@@ -71,7 +73,7 @@ results, and writes results.md and results.json to a folder. Without options it 
   --faults N       repetitions of each fault in the failover part (${DEFAULT.faults})
   --machines A,B   cluster sizes in the scaling part, multiples of 3 up to ${MACHINES_MAX} (3,6,9)
   --requests A,B   rows of the requests part (${DEFAULT_REQUESTS}), from ${ALL_REQUESTS}
-  --workloads A,B  rows of the workloads part (${DEFAULT_WORKLOADS}), or idle
+  --workloads A,B  rows of the workloads part (${ALL_WORKLOADS})
   --clients A,B    numbers of clients in the fleet part (${FLEET.clients}), or "none"
   --tls-clients A,B
                    the same with TLS (${FLEET.tlsClients}), or "none"
@@ -86,7 +88,8 @@ results, and writes results.md and results.json to a folder. Without options it 
 Parts:
 ${PARTS.map(({ name, summary, runs }) => `  ${name.padEnd(16)} ${summary}${RUNS[runs]}`).join('\n')}
 
-Packages for the comparison, on Debian: wrk etcd-server golang-go golang-etcd-server-dev. Missing ones are left out and reported.
+Packages for the comparison, on Debian: wrk etcd-server golang-go golang-etcd-server-dev libzookeeper-java
+default-jre-headless nats-server (2.11 or later). Missing ones are left out and reported.
 Nothing else should run on the machine.
 `
 
@@ -96,7 +99,7 @@ const values = parseCommandLine(HELP, {
     minutes: { type: 'string' },
     short: { type: 'boolean', default: false },
     baseline: { type: 'string' },
-    'no-etcd': { type: 'boolean', default: false },
+    'quorate-only': { type: 'boolean', default: false },
     only: { type: 'string' },
     profile: { type: 'boolean', default: false },
     rounds: { type: 'string' },
@@ -106,7 +109,7 @@ const values = parseCommandLine(HELP, {
     churn: { type: 'string' },
     machines: { type: 'string', default: '3,6,9' },
     requests: { type: 'string', default: DEFAULT_REQUESTS },
-    workloads: { type: 'string', default: DEFAULT_WORKLOADS },
+    workloads: { type: 'string', default: ALL_WORKLOADS },
     clients: { type: 'string', default: FLEET.clients },
     'tls-clients': { type: 'string', default: FLEET.tlsClients },
     pauses: { type: 'string', default: FLEET.pauses },
@@ -121,6 +124,8 @@ const values = parseCommandLine(HELP, {
 cleanUpAtExit()
 const startedMs = performance.now()
 const parts = chosenParts()
+/** The stores that were left out, each with the reason. */
+const omissions: string[] = []
 const context = await prepare()
 if (values.publish) checkPublishable()
 checkBudget()
@@ -162,8 +167,9 @@ function checkPublishable(): void {
     usage('--publish needs all default parts and one build; omit --baseline, --only, --short and --profile')
   if (context.rounds < DEFAULT.rounds || context.faults < DEFAULT.faults || context.warmUpFactor < 1)
     usage(`--publish needs at least ${DEFAULT.rounds} rounds, ${DEFAULT.faults} faults and the full warm-up`)
-  if (context.etcd3 === undefined || !context.hasWrk)
-    usage("--publish needs wrk, etcd and both of etcd's clients; --help lists the packages")
+  const { etcd3, nats, zooKeeper, hasWrk } = context
+  if (etcd3 === undefined || nats === undefined || zooKeeper === undefined || !hasWrk)
+    usage("--publish needs wrk, NATS, ZooKeeper, etcd and both of etcd's clients; --help lists the packages")
 }
 
 async function prepare(): Promise<BenchContext> {
@@ -194,8 +200,7 @@ async function prepare(): Promise<BenchContext> {
     fleetPauses: integers('pauses'),
     fleetFaults: selection('fleet-faults', ALL_FLEET_FAULTS),
   }
-  const skipsEtcd = values['no-etcd'] || parts.every(({ name }) => name === 'empty-prefixes')
-  const etcd = skipsEtcd ? undefined : await findEtcd()
+  const etcd = values['quorate-only'] ? undefined : await findEtcd()
   const etcdLoad = etcd === undefined ? undefined : await goLoad()
   return {
     quorate,
@@ -203,6 +208,8 @@ async function prepare(): Promise<BenchContext> {
     etcd: etcdLoad === undefined ? undefined : etcd,
     etcdLoad,
     etcd3: etcdLoad === undefined ? undefined : await npmClient(),
+    nats: await basicStore('NATS KV', findNats),
+    zooKeeper: await basicStore('ZooKeeper', findZooKeeper),
     deadlineMs: startedMs + number('minutes') * 60_000 - RESERVE_MS,
     hasWrk: await isWrkInstalled(),
     rounds: Math.round(number('rounds')),
@@ -252,7 +259,16 @@ async function npmClient(): Promise<string | undefined> {
   if (!parts.some(({ name }) => ['workloads', 'sparse-writes', 'old-store', 'fleet'].includes(name))) return undefined
   const installed = await installEtcd3(temporaryFolder('etcd3'))
   if ('path' in installed) return installed.path
-  progress(`etcd's npm client cannot be installed: ${installed.absent}`)
+  progress(installed.absent)
+  return undefined
+}
+
+async function basicStore(name: string, find: typeof findNats): Promise<BasicStore | undefined> {
+  if (values['quorate-only'] || !parts.some((part) => part.name === 'workloads')) return undefined
+  const found = await find()
+  if (!('absent' in found)) return found
+  omissions.push(`${name} was not measured: ${found.absent}.`)
+  progress(omissions.at(-1)!)
   return undefined
 }
 
@@ -283,10 +299,9 @@ function machine(): string {
   return `${coresOf(availableParallelism(), cpus()[0]?.model)}, ${memory} GiB, ${kernel}`
 }
 
-function systems({ baseline, etcd }: BenchContext): string[] {
-  return [quorate, baseline, etcd]
-    .filter((system) => system !== undefined)
-    .map(({ name, version, promises }) => `${name} ${version}: ${promises}.`)
+function systems({ baseline, etcd, nats, zooKeeper }: BenchContext): string[] {
+  const measured = [quorate, baseline, etcd, nats, zooKeeper].filter((system) => system !== undefined)
+  return [...measured.map(({ name, version, promises }) => `${name} ${version}: ${promises}.`), ...omissions]
 }
 
 function description(): RunDescription {
@@ -297,6 +312,8 @@ function description(): RunDescription {
       quorate: `Quorate ${quorate.version}`,
       etcd: context.etcd && `etcd ${context.etcd.version}`,
       etcd3: context.etcd3 && `etcd3 ${ETCD3_VERSION}`,
+      nats: context.nats && `nats-server ${context.nats.version}; ${context.nats.client}`,
+      zooKeeper: context.zooKeeper && `ZooKeeper ${context.zooKeeper.version}; ${context.zooKeeper.client}`,
     },
     systems: systems(context),
     settings: `${values.short ? 'Short form: ' : ''}${context.rounds} rounds of ${context.seconds} s`,

@@ -6,13 +6,9 @@ import type { PartResult, Table } from './parts/part.ts'
 export interface RunDescription {
   readonly command: string
   readonly machine: string
-  /** Names and versions. `etcd` and `etcd3` are absent if they were not measured. */
-  readonly software: {
-    readonly quorate: string
-    readonly etcd?: string | undefined
-    readonly etcd3?: string | undefined
-  }
-  /** Name, version and guarantees of each store. */
+  /** The name and version of each store and npm client that was measured. Quorate has the key `quorate`. */
+  readonly software: Readonly<Record<string, string | undefined>>
+  /** Name, version and guarantees of each store, or the reason why it was left out. */
   readonly systems: readonly string[]
   readonly settings: string
   readonly tookMinutes: number

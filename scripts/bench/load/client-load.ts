@@ -10,11 +10,10 @@ import { fillKeysOf, keyName, randomFrom } from './requests.ts'
 export interface ClientLoadOptions {
   readonly endpoints: readonly string[]
   /**
-   * With `txn`, each call is a transaction of `batch` puts. `fill` writes each key
-   * once, in transactions, and then exits. With `sharded-puts`, each call is `batch` concurrent puts to one shard of
-   * `store`, and the shards take turns.
+   * `fill` writes each key once, in transactions, and then exits. With `sharded-puts`, each call is `batch` concurrent
+   * puts to one shard of `store`, and the shards take turns.
    */
-  readonly kind: 'put' | 'get' | 'txn' | 'fill' | 'sharded-puts' | 'delete-empty-prefix'
+  readonly kind: 'put' | 'get' | 'fill' | 'sharded-puts'
   readonly store?: string
   /** Concurrent callers of the client. An open loop has no limit, and uses them only for its warm-up. */
   readonly callers: number
@@ -60,21 +59,12 @@ const anyValue = (): Buffer => values[Math.floor(random() * VALUES_PREPARED)]!
 function perform(): Promise<unknown> {
   if (options.kind === 'put') return client.put(anyKey(), anyValue())
   if (options.kind === 'get') return client.get(anyKey())
-  if (options.kind === 'delete-empty-prefix') return client.deleteRange({ prefix: `${anyKey()}/` })
-  if (options.kind === 'sharded-puts') {
-    const shard = shards[shardTurn++ % shards.length]!
-    return Promise.all(Array.from({ length: options.batch }, () => shard.put(anyKey(), anyValue())))
-  }
-  const chosen = new Set<string>()
-  while (chosen.size < options.batch) chosen.add(anyKey())
-  return client
-    .txn()
-    .then(...[...chosen].map((key) => op.put(key, anyValue())))
-    .commit()
+  const shard = shards[shardTurn++ % shards.length]!
+  return Promise.all(Array.from({ length: options.batch }, () => shard.put(anyKey(), anyValue())))
 }
 
 /** Keys that one call writes or reads. */
-const KEYS_PER_CALL = options.kind === 'txn' || options.kind === 'sharded-puts' ? options.batch : 1
+const KEYS_PER_CALL = options.kind === 'sharded-puts' ? options.batch : 1
 
 function fail(reason: string): void {
   errors++

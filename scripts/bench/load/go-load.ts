@@ -44,7 +44,6 @@ export interface GoLoadOptions {
     | 'put-with-lease'
     | 'get'
     | 'get-serializable'
-    | 'txn'
     | 'fill'
     | 'list'
     | 'list-keys'
@@ -53,7 +52,6 @@ export interface GoLoadOptions {
   readonly headers?: readonly string[]
   readonly prefix?: string
   readonly clients?: number
-  readonly connections?: number
   readonly seconds?: number
   readonly keys?: number
   readonly valueBytes?: number

@@ -10,8 +10,6 @@ export interface LoadResult {
   readonly medianMicros?: number
   /** The 99th percentile of latency. Only the workloads part measures it. */
   readonly p99Micros?: number
-  /** Attempts of optimistic transactions. Only the workloads part counts them. */
-  readonly attempts?: number
   /** CPU time of the generator, in microseconds. It shows whether the generator was the bottleneck. */
   readonly generatorCpu: number
 }

@@ -24,3 +24,13 @@ export async function runProgram(command: string, args: readonly string[], onOut
   if (code !== 0) throw new Error(`${command} exited with ${code}: ${complaint || output.slice(-COMPLAINT_KEPT)}`)
   return output
 }
+
+/** Like `runProgram`, but returns undefined if the program is not in PATH. */
+export async function outputIfInstalled(command: string, args: readonly string[]): Promise<string | undefined> {
+  try {
+    return await runProgram(command, args)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}

@@ -23,9 +23,7 @@ interface ClientRow {
   readonly trials: readonly ClientTrial[]
 }
 
-const NOTES = [
-  'Open loop: writes go to the three nodes in turn and time out after a second. Errors are the writes that timed out or failed during an outage.',
-]
+const NOTES = ['Open loop: writes go to the three nodes in turn and time out after a second.']
 
 export const failover: Part = {
   name: 'failover',
@@ -75,7 +73,6 @@ async function run(context: BenchContext): Promise<PartResult> {
     tables: [
       withRatioColumn(outageTable(rows, context.faults)),
       ...(clientRows.length > 0 ? [clientTable(clientRows)] : []),
-      loadTable(rows),
     ],
     notes,
     failures: attempts.failures,
@@ -111,17 +108,6 @@ const clientTable = (rows: readonly ClientRow[]): Table => ({
     whole(trials.reduce((sum, { failed }) => sum + failed, 0)),
   ]),
   caption: `One client with default options makes ${CALLS_PER_SECOND} calls per second, alternating between puts and gets.`,
-})
-
-const loadTable = (rows: readonly Row[]): Table => ({
-  title: 'Writes during the faults',
-  head: ['', 'Store', 'Writes per second', 'Errors'],
-  rows: rows.map(({ fault, store, rate, successes, errors }) => [
-    fault,
-    store,
-    whole(rate),
-    `${errors} of ${successes + errors}`,
-  ]),
 })
 
 const historyNote = ({ fault, store, history }: Row): string =>

@@ -17,7 +17,7 @@ type Measure = (setup: FleetSetup, clients: number, fault: FleetFault) => Promis
 
 export const fleet: Part = {
   name: 'fleet',
-  runs: 'default',
+  runs: 'by name',
   summary: 'the largest fleet of clients that holds through a rolling restart, and its idle cost',
   budgetSeconds,
   run,

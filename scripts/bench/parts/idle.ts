@@ -1,11 +1,9 @@
-// Measures the fixed costs of a cluster with almost no data: CPU time and memory while it is idle, the start of a node,
-// and one run of the CLI.
-import { execPath } from 'node:process'
+// Measures the fixed costs of a cluster with almost no data: CPU time and memory while it is idle, and the start of a
+// node.
 import { setTimeout as pause } from 'node:timers/promises'
 import { request } from 'undici'
-import { mebibytes, onePlace, rangeCell, whole } from '../format.ts'
-import { runProgram } from '../load/run-program.ts'
-import { anonymousBytes, cpuMicros, exitedChildrenMicros } from '../measure.ts'
+import { mebibytes, onePlace, rangeCell } from '../format.ts'
+import { anonymousBytes, cpuMicros } from '../measure.ts'
 import { summarize } from '../statistics.ts'
 import type { System } from '../systems/system.ts'
 import { Testbed, type Subject } from './comparison/testbed.ts'
@@ -15,15 +13,18 @@ import { withRatioColumn } from './ratio-column.ts'
 
 /** V8 shrinks its heap some seconds after a start. That is not part of the idle cost. */
 const SETTLE_MS = 12_000
-const COMMANDS_PER_ROUND = 2
+/** A measurement lasts this multiple of `--seconds`, because the kernel counts CPU time in ticks of 10 ms. */
+const DURATION_FACTOR = 4
 const SLOW_HEARTBEAT = ['--heartbeat-ms', '100', '--election-timeout-ms', '400']
 
 export const idle: Part = {
   name: 'idle',
   runs: 'default',
   budgetSeconds: (context) =>
-    SETTLE_MS / 1_000 + 2 * context.rounds * context.seconds + (storesOf(context) + 1) * (4 + 1.5 * context.rounds),
-  summary: 'CPU time and memory of an idle cluster; the start of a node and of the CLI',
+    SETTLE_MS / 1_000 +
+    DURATION_FACTOR * context.rounds * context.seconds +
+    (storesOf(context) + 1) * (2 + 0.5 * context.rounds),
+  summary: 'CPU time and memory of an idle cluster; the start of a node',
   run,
 }
 
@@ -41,7 +42,6 @@ async function run(context: BenchContext): Promise<PartResult> {
     const rows = [
       ['Idle CPU of three nodes, % of a core', ...cells.map(({ cpu }) => cpu)],
       ['Private memory of an idle node, MiB', ...cells.map(({ memory }) => memory)],
-      ['CPU time of `quorate get`, ms', ...(await commandCells(context, stores))],
       ...(await restartRows(context, stores)),
     ]
     return {
@@ -71,28 +71,9 @@ async function idleCells(
   const bytes: number[] = []
   while (percentages.length < rounds) {
     const [before, startMs] = [used(), performance.now()]
-    await pause(2_000 * seconds)
+    await pause(DURATION_FACTOR * seconds * 1_000)
     percentages.push((used() - before) / (10 * (performance.now() - startMs)))
     bytes.push(...system.pids.map(anonymousBytes))
   }
   return { cpu: rangeCell(summarize(percentages), onePlace), memory: rangeCell(summarize(bytes), mebibytes) }
-}
-
-/** The first run of each build is not counted, because it fills the code cache. */
-async function commandCells(
-  { quorate, baseline, rounds }: BenchContext,
-  stores: readonly Subject[],
-): Promise<string[]> {
-  const samples = stores.map((): number[] => [])
-  for (let turn = 0; turn <= COMMANDS_PER_ROUND * rounds; turn++)
-    for (const [at, { name, system }] of stores.entries()) {
-      const cli = [quorate, baseline].find((build) => build?.name === name)?.cli
-      if (cli === undefined) continue
-      const command = (...args: string[]) => runProgram(execPath, [cli, ...args, '--endpoints', system.urls[0]!])
-      if (turn === 0) await command('put', 'key', 'value')
-      const before = exitedChildrenMicros()
-      await command('get', 'key')
-      if (turn > 0) samples[at]!.push((exitedChildrenMicros() - before) / 1_000)
-    }
-  return samples.map((times) => (times.length === 0 ? '' : rangeCell(summarize(times), whole)))
 }

@@ -1,16 +1,14 @@
 // Measures how one client's bulk job affects another client's small reads, small writes and lock.
 import { setTimeout as pause } from 'node:timers/promises'
 import { whole } from '../format.ts'
-import { runClientLoad } from '../load/client-run.ts'
 import { GeneratorProcess, typeScriptProgram } from '../load/generator-process.ts'
 import { buildGoLoad } from '../load/go-load.ts'
 import type { BulkOptions } from '../load/isolation/bulk.ts'
 import type { IsolationCommands } from '../load/isolation/generator.ts'
-import { assertClean } from '../load/load-result.ts'
 import { BENCH_VALUE_BYTES, keyName } from '../load/requests.ts'
 import { waitUntilIdle, type System } from '../systems/system.ts'
 import { Attempts } from './attempt.ts'
-import { revisionOf, Testbed, type Subject } from './comparison/testbed.ts'
+import { Testbed } from './comparison/testbed.ts'
 import { JOB_PREFIX_KEYS, JOBS, type BulkJob } from './isolation/jobs.ts'
 import { firstErrors, isolationTable, type IsolationSample } from './isolation/report.ts'
 import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
@@ -19,7 +17,7 @@ const GENERATOR = typeScriptProgram(new URL('../load/isolation/generator.ts', im
 /** The TTL is shorter than a job, so that the lock depends on its renewals. */
 const FOREGROUND = { rate: 100, keys: 100, valueBytes: BENCH_VALUE_BYTES, timeoutMs: 5_000, ttlSeconds: 3 }
 /** A job runs for this multiple of `--seconds`. */
-const DURATION_FACTOR = 3
+const DURATION_FACTOR = 5
 /** Long enough for the foreground client to write all of its keys. */
 const WARM_UP_MS = 2_000
 const SETTLE_MS_MAX = 2_000
@@ -53,7 +51,7 @@ async function run(context: BenchContext): Promise<PartResult> {
     tables: [{ ...table, caption }],
     notes: [
       `Each store starts with ${whole(context.isolationKeys)} keys. Each job runs once.`,
-      context.etcd === undefined ? 'etcd was not measured.' : 'etcd has no revert.',
+      ...(context.etcd === undefined ? ['etcd was not measured.'] : []),
       ...samples.flatMap((sample) => firstErrors(sample)),
     ],
     failures: attempts.failures,
@@ -64,8 +62,7 @@ async function run(context: BenchContext): Promise<PartResult> {
 /** Only one store runs at a time, because a bulk job leaves background work that would slow down the others. */
 async function* measure(context: BenchContext, store: System): AsyncGenerator<IsolationSample> {
   const isEtcd = store === context.etcd
-  const jobs = JOBS.filter(({ name }) => context.isolationJobs.includes(name) && !(isEtcd && name === 'revert'))
-  if (jobs.length === 0) return
+  const jobs = JOBS.filter(({ name }) => context.isolationJobs.includes(name))
   const testbed = new Testbed(context, { keys: context.isolationKeys, valueBytes: BENCH_VALUE_BYTES })
   const program = isEtcd ? await goProgram(testbed.folder) : GENERATOR
   const foreground = new GeneratorProcess<IsolationCommands>(...program)
@@ -79,7 +76,8 @@ async function* measure(context: BenchContext, store: System): AsyncGenerator<Is
     await foreground.call('stop', undefined, COMMAND_MS_MAX)
     for (const job of jobs) {
       context.progress(`${job.title}, ${store.name}`)
-      const options = await prepare(context, subject, job)
+      await waitUntilIdle(subject.system, SETTLE_MS_MAX)
+      const options = optionsOf(context, job)
       await foreground.call('start', { ...FOREGROUND, lock: `lock-${job.name}` }, COMMAND_MS_MAX)
       const bulk = await background.call('bulk', options, options.seconds * 1_000 + COMMAND_MS_MAX)
       yield { job, store: store.name, bulk, ...(await foreground.call('stop', undefined, COMMAND_MS_MAX)) }
@@ -96,19 +94,7 @@ async function goProgram(folder: string): Promise<[string, string[]]> {
   return [built.path, []]
 }
 
-/** Brings the store into the state that the job needs, and returns the job's options. */
-async function prepare(
-  { isolationKeys: keys, seconds }: BenchContext,
-  { system, dialect }: Subject,
-  job: BulkJob,
-): Promise<BulkOptions> {
-  const revision = await revisionOf(system.urls[0]!, dialect!)
-  if (job.name === 'revert') {
-    // A different size guarantees that every value changes.
-    const overwrite = { endpoints: system.urls, keys, valueBytes: BENCH_VALUE_BYTES + 1, callers: 8 }
-    assertClean('overwriting the keys', await runClientLoad({ ...overwrite, kind: 'fill' }))
-  }
-  await waitUntilIdle(system, SETTLE_MS_MAX)
+function optionsOf({ isolationKeys: keys, seconds }: BenchContext, job: BulkJob): BulkOptions {
   const prefixes = Array.from({ length: keys / JOB_PREFIX_KEYS }, (_, at) =>
     keyName(at * JOB_PREFIX_KEYS).slice(0, -Math.log10(JOB_PREFIX_KEYS)),
   )
@@ -121,6 +107,5 @@ async function prepare(
     valueBytes: job.valueBytes ?? BENCH_VALUE_BYTES,
     prefixes,
     keysPerPrefix: JOB_PREFIX_KEYS,
-    revision,
   }
 }

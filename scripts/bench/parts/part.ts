@@ -1,16 +1,19 @@
 // The interface of a part of the benchmark.
-import type { System } from '../systems/system.ts'
+import type { BasicStore, System } from '../systems/system.ts'
 
 export interface BenchContext {
   readonly quorate: System
   /** Another build of Quorate, which is measured in the same rounds. */
   readonly baseline: System | undefined
-  /** Undefined with `--no-etcd`, or if etcd or its Go client is not installed. Parts say so in their notes. */
+  /** Undefined with `--quorate-only`, or if etcd or its Go client is not installed. Parts say so in their notes. */
   readonly etcd: System | undefined
   /** Path of the load generator with etcd's Go client; undefined if and only if `etcd` is. */
   readonly etcdLoad: string | undefined
   /** Path of the npm package etcd3; undefined if `etcd` is, if no part needs it, or if it cannot be installed. */
   readonly etcd3: string | undefined
+  /** NATS KV and ZooKeeper; undefined if they are not installed, or if no part needs them. */
+  readonly nats: BasicStore | undefined
+  readonly zooKeeper: BasicStore | undefined
   readonly hasWrk: boolean
   /** Repetitions of each measurement. */
   readonly rounds: number

@@ -4,10 +4,9 @@ import { rangeCell, ratio, whole } from '../format.ts'
 import type { GoLoadOptions } from '../load/go-load.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import type { WrkOptions } from '../load/wrk.ts'
-import { grpcFloor } from '../systems/grpc-floor.ts'
 import { mainThreadCpu, Results } from './comparison/results.ts'
 import { Comparison, warmUpSeconds, type Sample, type WarmUp, type Workload } from './comparison/rounds.ts'
-import { Testbed, type Trial } from './comparison/testbed.ts'
+import { Testbed } from './comparison/testbed.ts'
 import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 
 const CALLERS = 256
@@ -109,16 +108,12 @@ async function run(context: BenchContext): Promise<PartResult> {
     const rows = (await startRows(testbed)).filter(({ id }) => context.requests.includes(id))
     const comparison = new Comparison(context, 'requests', testbed)
     const ordered = rows.toSorted((a, b) => ORDER.indexOf(a.id) - ORDER.indexOf(b.id))
-    const grpcGet = rows.find(({ id }) => id === 'grpc-get')
-    const floor = grpcGet && testbed.go(await testbed.start(grpcFloor), { ...GET, clients: CALLERS })
-    const floors = floor === undefined ? [] : [{ name: "Floor: get through etcd's Go client", trials: [floor] }]
-    await comparison.run([...floors, ...ordered], { warmUp: WARM_UP, hasLeadIn: true })
+    await comparison.run(ordered, { warmUp: WARM_UP, hasLeadIn: true })
     const results = new Results(comparison.samples)
     const title = `${CALLERS} callers, ${whole(BENCH_KEYS)} keys, ${BENCH_VALUE_BYTES}-byte values`
     const caption =
       "PUT and GET favour Quorate, because wrk sends them over HTTP and needs less of the shared CPU than etcd's Go client."
     const tables = [{ ...results.rateTable(title, ['Quorate', 'etcd'], rows), caption }, cpuTable(results, rows)]
-    if (grpcGet !== undefined) tables.push(floorTable(results, floor))
     tables.push(...results.baselineTables(context.baseline, rows))
     return {
       title: 'Requests',
@@ -165,12 +160,3 @@ const cpuTable = (results: Results, rows: readonly Row[]): Table => ({
     results.cpuCell(etcd, generator),
   ]),
 })
-
-function floorTable(results: Results, floor: Trial | undefined): Table {
-  return {
-    title: "The floor of gRPC on Node.js: gets through etcd's Go client",
-    head: ['', 'Per second', 'Main thread, µs'],
-    rows: [[grpcFloor.name, rangeCell(results.summary(floor), whole), results.cpuCell(floor, mainThreadCpu)]],
-    caption: 'This server stores nothing, so it shows the cost of the protocol alone.',
-  }
-}

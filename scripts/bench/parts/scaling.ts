@@ -45,7 +45,7 @@ type CostRow = readonly [what: string, result: string]
 
 export const scaling: Part = {
   name: 'scaling',
-  runs: 'default',
+  runs: 'by name',
   budgetSeconds: (context) =>
     context.machineCounts.reduce(
       (sum, machines) =>

@@ -22,7 +22,7 @@ const VALUE_BYTES = 100
 export const sparseWrites: Part = {
   name: 'sparse-writes',
   runs: 'default',
-  budgetSeconds: (context) => storesOf(context) * (10 + context.churn / 100),
+  budgetSeconds: (context) => storesOf(context) * (5 + context.churn / 200),
   summary: 'memory after a load with 30 reads for each write',
   run,
 }

@@ -18,6 +18,7 @@ export interface BarChart {
 
 const WIDTH = 900
 const PLOT = { left: 350, right: WIDTH - 70, top: 88 }
+const MARGIN = 16
 const BAR = 13
 const GAP = 16
 /** Approximate width of a character, for the layout of the legend. */
@@ -25,8 +26,8 @@ const CHARACTER = 7
 
 export function barChart({ title, subtitle, legend, groups }: BarChart): string {
   const elements = [
-    text(16, 26, title, 'font-size="16" font-weight="600"'),
-    text(16, 45, subtitle, 'fill="#555"'),
+    text(MARGIN, 26, title, 'font-size="16" font-weight="600"'),
+    text(MARGIN, 45, subtitle, 'fill="#555"'),
     ...drawLegend(legend),
   ]
   let top = PLOT.top
@@ -56,7 +57,7 @@ export function barChart({ title, subtitle, legend, groups }: BarChart): string 
 }
 
 function drawLegend(names: readonly string[]): string[] {
-  let left = PLOT.left
+  let left = MARGIN
   return names.flatMap((name, order) => {
     const entry = [rectangle(left, PLOT.top - 22, BAR - 1, order), text(left + BAR + 4, PLOT.top - 12, name)]
     left += 3 * BAR + name.length * CHARACTER

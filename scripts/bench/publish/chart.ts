@@ -1,18 +1,18 @@
 // Generates the chart at the top of the published page.
-import { ETCD_CLIENTS } from '../parts/workloads/report.ts'
 import type { BenchResults } from '../report.ts'
-import { barChart, type BarGroup } from './bar-chart.ts'
-import { clusterHeadlines, workloadHeadlines, type Headline } from './headlines.ts'
+import { barChart } from './bar-chart.ts'
+import { headlinesOf, OTHER_STORES } from './headlines.ts'
 
-const LEGEND = ['Quorate', ...ETCD_CLIENTS, 'etcd']
-
-const groupsOf = (headlines: readonly Headline[], better: 'higher' | 'lower'): BarGroup[] =>
-  headlines.map(({ name, unit, cell }) => ({ name, unit: `${unit}; ${better} is better`, cells: LEGEND.map(cell) }))
+const LEGEND = ['Quorate', ...OTHER_STORES]
 
 export const chartOf = (results: BenchResults): string =>
   barChart({
-    title: `Quorate and ${results.run.software.etcd ?? 'etcd'}`,
+    title: 'Quorate and other stores',
     subtitle: 'Bars are medians, and lines show the range. Each group has its own scale.',
     legend: LEGEND,
-    groups: [...groupsOf(workloadHeadlines(results), 'higher'), ...groupsOf(clusterHeadlines(results), 'lower')],
+    groups: headlinesOf(results).map(({ name, unit, better, cell }) => ({
+      name,
+      unit: `${unit}; ${better} is better`,
+      cells: LEGEND.map((column) => cell(column)),
+    })),
   })

@@ -5,7 +5,7 @@ import { publish, readResults } from './files.ts'
 
 const HELP = `npx tsx scripts/bench/publish/index.ts [--from FILE]
 
-Generates docs/internals/benchmarks.md, its chart and the README's tables from docs/internals/benchmarks.json, without measuring.
+Generates docs/internals/benchmarks.md, its chart and the README's table from docs/internals/benchmarks.json, without measuring.
 
   --from FILE   first replace that file with the results.json of a run
 `

@@ -1,6 +1,4 @@
-// Generates the published page. Its own text describes only the method; every figure comes from the results,
-// except for those in separate-runs.md.
-import { readFileSync } from 'node:fs'
+// Generates the published page. Its own text describes only the method; every figure comes from the results.
 import { markdownTable, titledTable, type BenchResults, type RunDescription } from '../report.ts'
 
 /** Other pages link to these headings, so each appears even if its part has failed. */
@@ -9,36 +7,35 @@ const SECTIONS: Readonly<Record<string, string>> = {
   idle: 'Idle cost',
   'sparse-writes': 'Memory after a mixed load',
   failover: 'Failover',
-  fleet: 'A fleet of clients',
   isolation: 'Isolation',
   requests: 'Requests',
-  'large-values': 'Large values',
   listings: 'Listings, memory and restarts',
   'old-store': 'An old store',
-  scaling: 'Scaling',
 }
 
 const INTRODUCTION = `# Benchmarks
 
 <!-- Generated from benchmarks.json by scripts/bench/publish. Do not edit. -->
 
-This page compares Quorate with etcd. Except for [a paced rollout](#a-paced-rollout), the [cost of maintenance](#cost-of-maintenance), [a store of 10 GiB](#a-store-of-10-gib) and [ten million keys with a TTL](#ten-million-keys-with-a-ttl), all figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
+This page compares Quorate with etcd, and its puts and gets also with NATS JetStream KV and ZooKeeper. All figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
 
-![Workloads, idle cost and failover of Quorate and etcd, as in the tables below](benchmarks.svg)`
+![Workloads, idle cost and failover of each store, as in the tables below](benchmarks.svg)`
 
-const METHOD = `- **Shared cores.** Servers and clients run on the same machine, so rates reflect CPU time rather than network latency. A Quorate node runs its JavaScript on one core, so more cores should favour etcd.
-- **Figures.** A cell has the median, followed by the range. A ratio is Quorate's median divided by etcd's. The speed of a shared machine drifts, and some rates rise or fall from round to round, so treat overlapping ranges as a tie. CPU time per operation covers all servers unless a table says otherwise. Private memory excludes mapped files.
-- **Checks.** A round counts only if no request failed and the leader did not change. During its warm-up and during failovers, other clients record a history, which must be linearizable.
-- **Workloads.** Puts and gets use 10,240 keys with values of 128 bytes. Quorate's client sends the concurrent calls of its callers in one request, whereas etcd's clients send a request for each call. Each of etcd's two clients has its own cluster, connects to the leader, and keeps one lease for all its locks. A round of first loads has a fixed number of them, and is shorter than the others. The Go client uses its \`concurrency\` package. The npm client's lock cannot wait, so the benchmark builds the same queue from transactions and watches. etcd never compacts its history in these short runs.
-- **Failover.** Writes go to the three nodes in turn, and count as errors if they fail or take over a second. The time without a successful write is that of the cluster. After a freeze, it mostly reflects the default election timeouts: 300 ms in Quorate, and 1,000 ms in etcd. A call that is already waiting for a frozen leader must also [try another node](../reference/connections.md#failover).
-- **Fleet.** The nodes are restarted with SIGTERM, the leader first, and each as soon as the previous one is ready. The order of an [upgrade](../operations/upgrades.md), with the leader last, was not measured. A stopping etcd node first waits for its open streams, so its restarts take longer. A binary search among a few sizes finds the largest fleet that holds, and the next size is then tried with pauses between the nodes. If none failed, the limit is above the sizes that were tried. etcd's fleet uses the npm client, with a lease and a watch. Results near the limit vary, so leave a margin.
-- **Isolation.** Latency counts from the time at which a call was due. etcd is driven by its Go client, and has no revert.
+const METHOD = `- **Shared cores.** Servers and clients run on the same machine, so rates reflect CPU time rather than network latency. A Quorate node runs its JavaScript on one core, so more cores should favour the other stores.
+- **Figures.** A cell has the median, followed by the range. A ratio is Quorate's median divided by that of the store to its left. The speed of a shared machine drifts, and some rates rise or fall from round to round, so treat overlapping ranges as a tie. CPU time per operation covers all servers unless a table says otherwise. Private memory excludes mapped files.
+- **Checks.** A round counts only if no request failed and the leader did not change. Each workload checks its own results. During warm-ups and failovers of Quorate and etcd, other clients record a history, which must be linearizable.
+- **Warm-up.** Node.js and Java optimize only code that runs often, so every store completes the same minimum number of operations of a workload before its first round. A quiet cluster stays slower than that. The row for a cold cluster shows the difference: each of its rounds has new nodes and a new client.
+- **Puts and gets.** Values have 128 bytes. Many callers share 10,240 keys, and a single caller uses 1,024. Quorate's client sends the concurrent calls of its callers in one request, whereas the other clients send a request for each call. Those clients connect to the leader, and each library has its own cluster. The gets of NATS KV and ZooKeeper do less work, because they are not linearizable: a deposed leader can return an old value. The NATS bucket disables direct gets, its default, with which any replica responds. etcd never compacts its history in these short runs.
+- **Locks and transactions.** Each of etcd's clients keeps one lease for all its locks. The Go client is Debian's, and uses its \`concurrency\` package. The npm client's lock cannot wait, so the benchmark builds the same queue from transactions and watches.
+- **Failover.** Writes go to the three nodes in turn, and time out after a second. The time without a successful write is that of the cluster. After a freeze, it mostly reflects the default election timeouts: 300 ms in Quorate, and 1,000 ms in etcd. A call that is already waiting for a frozen leader must also [try another node](../reference/connections.md#failover).
+- **Isolation.** Latency counts from the time at which a call was due. etcd is driven by its Go client.
 - **An old store.** Compare the reads after a restart together with the restart: etcd builds its index before it is ready, and Quorate [loads its index on demand](../reference/limits.md#deleted-keys).
-- **Scaling.** Clusters with [shards](../operations/stores.md) and longer timeouts receive the same total rate, and their idle cost is subtracted. The projection assumes that writes are spread evenly, and that disks, network and clients are not the limit.
 
 To measure your own hardware, see \`scripts/bench/README.md\` in the repository.`
 
-const FLEET_NOTE = `The stores treat a TTL differently. By default, a new etcd leader restarts the TTL of every lease (\`Promote\` in its \`server/lease/lessor.go\`), so each change of leader gives slow clients more time, and also keeps dead clients registered for longer. Quorate's new leader [continues each TTL](../reference/guarantees.md#leases-and-time).`
+const FLEET = `## A fleet of clients
+
+This run omits the trials with thousands of clients, because they are slow. \`npm run bench -- --only fleet\` runs them, and [Limits](../reference/limits.md#many-clients) has their results.`
 
 const setupTable = ({ command, machine, software, settings }: RunDescription): string =>
   markdownTable({
@@ -46,31 +43,31 @@ const setupTable = ({ command, machine, software, settings }: RunDescription): s
     rows: [
       ['Command', `\`${command}\``],
       ['Machine', machine],
-      ['Stores', `${software.quorate}; ${software.etcd ?? 'no etcd'}`],
-      ['Clients', `Quorate's TypeScript client; ${software.etcd3 ?? 'none'} from npm; etcd's Go client from Debian`],
       [
-        'Clusters',
-        'three nodes on loopback, with default settings except that etcd has a larger quota, Quorate has no ballast file, and both log only warnings',
+        'Software',
+        Object.values(software)
+          .filter((name) => name !== undefined)
+          .join('; '),
       ],
-      ['Guarantees', 'both acknowledge a write once a majority has it on disk, and reads are linearizable'],
+      ['Clusters', 'three nodes on loopback'],
       [
         'Rounds',
-        `${settings} after a warm-up, alternating between the stores; each fleet, each bulk job and the mixed load run once`,
+        `${settings} after a warm-up, alternating between the stores; each bulk job and the mixed load run once`,
       ],
     ],
   })
 
 export function pageOf({ run, results }: BenchResults): string {
-  const blocks = [INTRODUCTION, '## Method', setupTable(run), METHOD]
+  const stores = run.systems.map((system) => `- ${system}`).join('\n')
+  const blocks = [INTRODUCTION, '## Method', setupTable(run), METHOD, '## Stores and their guarantees', stores]
   for (const [name, heading] of Object.entries(SECTIONS)) {
     const result = results.find(({ part }) => part === name)?.result
     blocks.push(`## ${heading}`)
     if (result === undefined) blocks.push('This part was not measured.')
     else if ((result.failures ?? []).length > 0)
       blocks.push('**This part had failures**, which the results file lists.')
-    if (name === 'fleet') blocks.push(FLEET_NOTE)
     for (const table of result?.tables ?? [])
       if (table.isDetail !== true && table.rows.length > 0) blocks.push(titledTable(table))
   }
-  return [...blocks, readFileSync(new URL('separate-runs.md', import.meta.url), 'utf8')].join('\n\n')
+  return `${[...blocks, FLEET].join('\n\n')}\n`
 }

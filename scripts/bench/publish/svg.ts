@@ -1,7 +1,7 @@
 // SVG elements and colours for the chart.
 
 /** From the Okabe-Ito palette, which people with colour blindness can distinguish. */
-export const COLOURS = ['#0072b2', '#e69f00', '#d55e00', '#009e73']
+export const COLOURS = ['#0072b2', '#e69f00', '#d55e00', '#009e73', '#cc79a7', '#56b4e9']
 
 /** Wraps the elements in an image with a white background. */
 export const svgImage = (width: number, height: number, elements: readonly string[]): string =>

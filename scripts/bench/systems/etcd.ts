@@ -1,8 +1,7 @@
 // The etcd that comes first in PATH, with default settings except for the quota.
-import { execFile } from 'node:child_process'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { request } from 'undici'
+import { outputIfInstalled } from '../load/run-program.ts'
 import { freePorts, ServerProcess } from './server-process.ts'
 import { startedSystem, until, type RunningNode, type RunningSystem, type StartOptions, type System } from './system.ts'
 
@@ -11,19 +10,14 @@ const QUOTA_BYTES = 8 * 1024 ** 3
 
 /** Returns undefined if etcd is not installed. */
 export async function findEtcd(): Promise<System | undefined> {
-  try {
-    const { stdout } = await promisify(execFile)('etcd', ['--version'])
-    const version = /etcd Version: (\S+)/.exec(stdout)?.[1] ?? 'of unknown version'
-    return {
-      name: 'etcd',
-      version,
-      promises:
-        'a write is on the disks of a majority (fdatasync of its log) and applied before the answer; a majority confirms each read, so reads are linearizable; default settings, except for a quota of 8 GiB and a log of warnings only',
-      start,
-    }
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
+  const output = await outputIfInstalled('etcd', ['--version'])
+  if (output === undefined) return undefined
+  return {
+    name: 'etcd',
+    version: /etcd Version: (\S+)/.exec(output)?.[1] ?? 'of unknown version',
+    promises:
+      'a write is on the disks of a majority (fdatasync of its log) and applied before the response; a majority confirms each read, so reads are linearizable; default settings, except for a quota of 8 GiB',
+    start,
   }
 }
 

@@ -29,14 +29,15 @@ const SETTINGS = Object.entries(process.env)
 /** The built executable. */
 const BIN = fileURLToPath(new URL('../../../dist/cli/quorate.cjs', import.meta.url))
 
-const clientBeside = (bin: string): string => new URL('../client/index.js', pathToFileURL(bin)).href
+/** The bundle that applications import. A release has no other copy of the client. */
+const clientBeside = (bin: string): string => new URL('../bundle/client.js', pathToFileURL(bin)).href
 
 export const quorate: System = {
   name: 'Quorate',
   version: `${VERSION} on Node.js ${process.version}`,
   promises:
-    'a write is on the disks of a majority (O_DSYNC) and applied before the answer; a majority confirms each read, so reads are linearizable; history, digests and sessions are enabled; ' +
-    (SETTINGS.length === 0 ? 'default settings' : SETTINGS.join(', ')),
+    'a write is on the disks of a majority (O_DSYNC) and applied before the response; a majority confirms each read, so reads are linearizable; history, digests and sessions are enabled; ' +
+    (SETTINGS.length === 0 ? 'default settings, except that there is no ballast file' : SETTINGS.join(', ')),
   cli: BIN,
   clientModule: clientBeside(BIN),
   start,

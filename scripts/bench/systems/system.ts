@@ -1,6 +1,8 @@
 // The interface of a store under test: start it with fresh data, find its processes, kill and restart its nodes.
+import { setTimeout as pause } from 'node:timers/promises'
 import type { DevCertificates } from '../../../src/cli/dev/dev-plan.ts'
 import { removeFolder } from '../cleanup.ts'
+import type { Library } from '../load/workloads/generator.ts'
 import { cpuMicros } from '../measure.ts'
 import type { ServerProcess } from './server-process.ts'
 
@@ -31,6 +33,13 @@ export interface System {
   start(dir: string, options: StartOptions): Promise<RunningSystem>
 }
 
+/** A store that is compared only in puts and gets, through its npm client. */
+export interface BasicStore extends System {
+  /** The name and version of that client. */
+  readonly client: string
+  readonly library: Library
+}
+
 export interface RunningNode {
   readonly name: string
   readonly url: string
@@ -58,9 +67,10 @@ export interface RunningSystem {
 /** The timeout is long enough for 18 processes to start on a slow machine. */
 const WAIT_MS = 120_000
 const POLL_MS = 10
+const SLOW_POLL_MS = 250
 
 /** Fast polling times a restart precisely, but for many nodes it takes the CPU time that they need to start. */
-export const pollMsFor = (nodes: number): number => (nodes > 3 ? 250 : POLL_MS)
+export const pollMsFor = (nodes: number): number => (nodes > 3 ? SLOW_POLL_MS : POLL_MS)
 
 /** Polls until `claim` returns a value. `what` is for the error message. */
 export async function until<T>(what: string, claim: () => Promise<T | undefined>, pollMs = POLL_MS): Promise<T> {
@@ -73,11 +83,29 @@ export async function until<T>(what: string, claim: () => Promise<T | undefined>
   }
 }
 
+/** Retries a request to a starting node until it succeeds. A timeout reports the last error. */
+export async function untilSucceeds(what: string, node: ServerProcess, request: () => Promise<unknown>): Promise<void> {
+  const endMs = performance.now() + WAIT_MS
+  for (;;) {
+    node.assertRunning()
+    try {
+      await request()
+      return
+    } catch (error) {
+      if (performance.now() > endMs)
+        throw new Error(`timed out waiting for ${what}: ${String(error)}`, { cause: error })
+    }
+    await pause(SLOW_POLL_MS)
+  }
+}
+
 /**
  * A node is considered idle below this CPU time per second. An idle node uses less than half as much, and a compacting
  * node uses more.
  */
 const REST_MICROS_MAX = 100_000
+/** The nodes must be idle for this long. */
+export const REST_SECONDS = 0.5
 
 /** Waits until all nodes have finished their background work, but no longer than `patienceMs`. */
 export async function waitUntilIdle({ pids }: RunningSystem, patienceMs: number): Promise<void> {
@@ -85,8 +113,10 @@ export async function waitUntilIdle({ pids }: RunningSystem, patienceMs: number)
   const used = (): number => pids.reduce((micros, pid) => micros + cpuMicros(pid), 0)
   await until('the nodes to be idle', async () => {
     const before = used()
-    await new Promise((resolve) => setTimeout(resolve, 1_000))
-    return used() - before < REST_MICROS_MAX * pids.length || performance.now() > endMs ? true : undefined
+    await pause(REST_SECONDS * 1_000)
+    return used() - before < REST_MICROS_MAX * REST_SECONDS * pids.length || performance.now() > endMs
+      ? true
+      : undefined
   })
 }
 

@@ -1,4 +1,4 @@
-// Load generator with etcd's Go client: puts, gets, listings and transactions of puts, in a closed loop.
+// Load generator with etcd's Go client: puts, gets and listings, in a closed loop.
 // Prints the result as one line of JSON (load-result.ts).
 //
 // Built with Debian's packages: GO111MODULE=off GOPATH=<folder>:/usr/share/gocode go build
@@ -18,25 +18,23 @@ import (
 )
 
 var (
-	endpoint    = flag.String("endpoint", "", "the URL of a node")
-	operation   = flag.String("op", "put", "put, put-if-exists, put-with-lease, get, get-serializable, txn; fill: each key once, in transactions; list, list-keys, count: all keys")
-	headers     = flag.String("headers", "", "gRPC metadata of each call, as name,value,name,value")
-	clients     = flag.Int("clients", 64, "clients in a closed loop")
-	connections = flag.Int("connections", 0, "connections that the clients share; 0: one for 16 clients")
-	seconds     = flag.Float64("seconds", 5, "how long")
-	keys        = flag.Int("keys", 10000, "how many different keys")
-	valueBytes  = flag.Int("value-bytes", 128, "length of a value")
-	prefix      = flag.String("prefix", "bench/", "what keys begin with")
-	batch       = flag.Int("batch", 128, "puts in a transaction")
-	timeoutMs   = flag.Int("timeout-ms", 5000, "how long an operation may take before it counts as an error")
-	seed        = flag.Int64("seed", 1, "of keys and values")
+	endpoint   = flag.String("endpoint", "", "the URL of a node")
+	operation  = flag.String("op", "put", "put, put-if-exists, put-with-lease, get, get-serializable; fill: each key once, in transactions; list, list-keys, count: all keys")
+	headers    = flag.String("headers", "", "gRPC metadata of each call, as name,value,name,value")
+	clients    = flag.Int("clients", 64, "clients in a closed loop")
+	seconds    = flag.Float64("seconds", 5, "how long")
+	keys       = flag.Int("keys", 10000, "how many different keys")
+	valueBytes = flag.Int("value-bytes", 128, "length of a value")
+	prefix     = flag.String("prefix", "bench/", "what keys begin with")
+	batch      = flag.Int("batch", 128, "puts in a transaction")
+	timeoutMs  = flag.Int("timeout-ms", 5000, "how long an operation may take before it counts as an error")
+	seed       = flag.Int64("seed", 1, "of keys and values")
 )
+
+const clientsPerConnection = 16
 
 // Number of random values. There are enough that no store benefits from compressing repeated values.
 const valuesPrepared = 1000
-
-// Limit for the total size of the random values.
-const valuesBytesMax = 16 << 20
 
 func main() {
 	flag.Parse()
@@ -64,11 +62,7 @@ func fail(err error) {
 }
 
 func dial() []etcd {
-	count := *connections
-	if count == 0 {
-		count = (*clients + 15) / 16
-	}
-	conns := make([]etcd, count)
+	conns := make([]etcd, (*clients+clientsPerConnection-1)/clientsPerConnection)
 	for at := range conns {
 		conn, err := connect()
 		if err != nil {
@@ -81,11 +75,7 @@ func dial() []etcd {
 
 func prepareValues() []string {
 	dice := rand.New(rand.NewSource(*seed))
-	count := valuesPrepared
-	if count**valueBytes > valuesBytesMax {
-		count = valuesBytesMax / *valueBytes + 1
-	}
-	values := make([]string, count)
+	values := make([]string, valuesPrepared)
 	for at := range values {
 		value := make([]byte, *valueBytes)
 		dice.Read(value)
@@ -122,19 +112,6 @@ func (r *run) perform(conn etcd, dice *rand.Rand) (int, error) {
 			return 0, fmt.Errorf("%d keys instead of %d", count, *keys)
 		}
 		return 1, err
-	case "txn":
-		names := make([]string, 0, *batch)
-		values := make([]string, 0, *batch)
-		taken := make(map[int]bool, *batch)
-		for len(names) < *batch {
-			number := dice.Intn(*keys)
-			if !taken[number] {
-				taken[number] = true
-				names = append(names, key(number))
-				values = append(values, r.values[dice.Intn(len(r.values))])
-			}
-		}
-		return *batch, conn.putAll(ctx, names, values)
 	}
 	return 0, fmt.Errorf("no such operation: %s", *operation)
 }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type * as Published from '../../../../src/client/index.ts'
 import { keyName } from '../requests.ts'
 
-export type JobName = 'listings' | 'counts' | 'writing-counts' | 'revert' | 'deletions' | 'import' | 'large-values'
+export type JobName = 'listings' | 'writing-counts' | 'deletions' | 'import' | 'large-values'
 
 export interface BulkOptions {
   readonly job: JobName
@@ -16,8 +16,6 @@ export interface BulkOptions {
   /** Calls on a range use these in rotation. */
   readonly prefixes: readonly string[]
   readonly keysPerPrefix: number
-  /** The target of a revert. */
-  readonly revision: number
 }
 
 export interface BulkResult {
@@ -35,7 +33,7 @@ type Operations = typeof Published.op
 type BulkCall = (at: number) => Promise<number>
 
 function callsOf(client: Published.Client, op: Operations, options: BulkOptions): Record<JobName, BulkCall> {
-  const { timeoutMs, prefixes, keysPerPrefix, revision } = options
+  const { timeoutMs, prefixes, keysPerPrefix } = options
   const values = Array.from({ length: IMPORT_BATCH }, () => randomBytes(options.valueBytes))
   const onPrefix =
     (call: (prefix: string) => Promise<number>): BulkCall =>
@@ -44,21 +42,16 @@ function callsOf(client: Published.Client, op: Operations, options: BulkOptions)
       if (keys !== keysPerPrefix) throw new Error(`expected ${keysPerPrefix} keys, found ${keys}`)
       return keys
     }
-  const count = async (prefix: string, ...others: Published.TxnStep<unknown>[]): Promise<number> => {
-    const txn = client.txn().then(op.count(prefix), ...others)
-    return Number((await txn.commit({ timeoutMs })).results[0])
-  }
   return {
     listings: onPrefix(async (prefix) => {
       let keys = 0
       for await (const entry of client.list({ prefix, timeoutMs })) if (entry.value.length > 0) keys++
       return keys
     }),
-    counts: onPrefix(count),
-    'writing-counts': onPrefix((prefix) => count(prefix, op.put(`counted/${prefix}`, values[0]!))),
-    revert: onPrefix(
-      async (prefix) => (await client.revert({ prefix }, { to: revision, batches: true, timeoutMs })).keys.length,
-    ),
+    'writing-counts': onPrefix(async (prefix) => {
+      const txn = client.txn().then(op.count(prefix), op.put(`counted/${prefix}`, values[0]!))
+      return Number((await txn.commit({ timeoutMs })).results[0])
+    }),
     deletions: onPrefix(async (prefix) => (await client.deleteRange({ prefix, timeoutMs })).deleted),
     async import(at) {
       const puts = values.map((value, offset) => op.put(keyName(at * IMPORT_BATCH + offset, 'import/'), value))

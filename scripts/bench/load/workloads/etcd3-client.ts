@@ -18,9 +18,8 @@ function storeClient(client: Etcd3): StoreClient {
       await client.kv.deleteRange({ key })
     },
 
-    async increment(key, onAttempt) {
+    async increment(key) {
       await client.stm({ retries: Infinity }).transact(async (transaction) => {
-        onAttempt()
         await transaction.put(key).value(String(Number(await transaction.get(key).string()) + 1))
       })
     },
@@ -36,8 +35,6 @@ function storeClient(client: Etcd3): StoreClient {
     },
 
     load: async (prefix) => (await client.kv.range(rangeOf(prefix))).kvs.length,
-
-    putWithLease: async (key) => void (await client.lease(TTL_SECONDS).put(key).value('address')),
   }
 }
 

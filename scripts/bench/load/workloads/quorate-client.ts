@@ -1,6 +1,6 @@
 // The workloads' operations with Quorate's TypeScript client and its default options.
 import type * as Published from '../../../../src/client/index.ts'
-import { TTL_SECONDS, type Connect, type StoreClient } from './store-client.ts'
+import type { Connect, StoreClient } from './store-client.ts'
 
 export async function quorateClients(module: string, endpoints: readonly string[]): Promise<Connect> {
   const { Client }: typeof Published = await import(module)
@@ -10,9 +10,8 @@ export async function quorateClients(module: string, endpoints: readonly string[
 const storeClient = (client: Published.Client): StoreClient => ({
   withLock: (name, body) => client.withLock(name, body),
 
-  async increment(key, onAttempt) {
+  async increment(key) {
     const body = async (transaction: Published.Transaction): Promise<void> => {
-      onAttempt()
       transaction.put(key, String(Number((await transaction.get(key))?.text() ?? 0) + 1))
     }
     for (;;) {
@@ -48,10 +47,5 @@ const storeClient = (client: Published.Client): StoreClient => ({
     let count = 0
     for await (const entry of client.list(prefix)) if (entry.value.length > 0) count++
     return count
-  },
-
-  async putWithLease(key) {
-    const lease = await client.lease({ ttlMs: TTL_SECONDS * 1_000 })
-    await client.put(key, 'address', { lease: lease.id })
   },
 })

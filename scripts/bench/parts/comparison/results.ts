@@ -9,7 +9,6 @@ import type { Trial } from './testbed.ts'
 export type Quantity = (sample: Sample) => number
 
 const perSecond: Quantity = ({ result }) => result.perSecond
-export const medianLatencyMs: Quantity = ({ result }) => result.medianMicros! / 1_000
 export const mainThreadCpu: Quantity = ({ leaderMainThreadCpu }) => leaderMainThreadCpu
 
 export class Results {

@@ -1,7 +1,6 @@
 // The clusters of a comparison, and the loads that each generator can put on them.
 import { request } from 'undici'
 import { removeFolder, temporaryFolder } from '../../cleanup.ts'
-import { runClientLoad, type ClientLoadRequest } from '../../load/client-run.ts'
 import { fillEtcd, fillQuorate, type DataSet } from '../../load/fill.ts'
 import { runGoLoad, type GoLoadOptions } from '../../load/go-load.ts'
 import type { LoadResult } from '../../load/load-result.ts'
@@ -65,11 +64,11 @@ export class Testbed {
     this.#data = data
   }
 
-  /** Starts a store or a reference server. If the store has a dialect, it is filled with the keys. */
-  async start(store: System | undefined, dialect?: Dialect, nodes = 3): Promise<Subject | undefined> {
+  /** Starts three nodes. If the store has a dialect, it is filled with the keys. */
+  async start(store: System | undefined, dialect?: Dialect): Promise<Subject | undefined> {
     if (store === undefined) return undefined
     this.#context.progress(`starting ${store.name}`)
-    const subject = { name: store.name, dialect, system: await store.start(temporaryFolder('store'), { nodes }) }
+    const subject = { name: store.name, dialect, system: await store.start(temporaryFolder('store'), { nodes: 3 }) }
     this.subjects.push(subject)
     await this.writeKeys(subject, this.#data.keys)
     return subject
@@ -112,20 +111,6 @@ export class Testbed {
       runGoLoad(path, { ...this.#data, ...load, endpoint: urls[0]!, seconds, seed, timeoutMs: 10_000 }),
     )
     return { subject, generator: 'Go client', isWrite: load.op.startsWith('put'), drive }
-  }
-
-  /** The generator with the TypeScript client runs its own lead-in, which also warms up the client's code. */
-  client(subject: Subject | undefined, load: Omit<ClientLoadRequest, 'endpoints'>): Trial | undefined {
-    if (subject === undefined) return undefined
-    const drive = async ({ urls, seconds, seed, hasLeadIn, onStart }: Pass): Promise<LoadResult> => {
-      let started: Promise<void> | undefined
-      const options = { ...this.#data, ...load, endpoints: urls, seconds, seed, warmsUp: hasLeadIn }
-      const result = await runClientLoad(options, () => void (started = onStart?.()))
-      await started
-      return result
-    }
-    // This generator does not pause after its lead-in, so the revision at the start of the measurement is unknown.
-    return { subject, generator: 'TypeScript client', isWrite: false, drive }
   }
 }
 

@@ -17,9 +17,7 @@ export interface BulkJob {
 /** Jobs that leave more background work run later. */
 export const JOBS: readonly BulkJob[] = [
   { name: 'listings', title: 'Listings', callers: 16 },
-  { name: 'counts', title: 'Counts in read-only transactions', callers: 16 },
   { name: 'writing-counts', title: 'Counts in transactions with a put', callers: 16 },
-  { name: 'revert', title: 'Revert', callers: 1, isSinglePass: true },
   { name: 'deletions', title: 'Prefix deletions', callers: 16, isSinglePass: true },
   { name: 'import', title: `Import in transactions of ${IMPORT_BATCH} puts`, callers: 64 },
   { name: 'large-values', title: 'Put and get of 1 MiB values', callers: 16, valueBytes: 1024 ** 2 },

@@ -6,7 +6,6 @@ import type { LoadResult } from '../../load/load-result.ts'
 import { keyName } from '../../load/requests.ts'
 import type { OpenOptions, WorkloadCommands } from '../../load/workloads/generator.ts'
 import { KEYS_PER_PREFIX } from '../../load/workloads/scenarios.ts'
-import { TTL_SECONDS } from '../../load/workloads/store-client.ts'
 import { connectedPorts } from '../../measure.ts'
 import { percentile } from '../../statistics.ts'
 import { waitUntilIdle, type System } from '../../systems/system.ts'
@@ -20,11 +19,8 @@ const OPEN_MS_MAX = 60_000
 /** How long to wait for the work that follows the start of a cluster. */
 const SETTLE_MS_MAX = 5_000
 
-/** Filling is much slower than loading, so a run of first loads has a fixed number of them for each second. */
-export const firstLoadsIn = (seconds: number): number => Math.ceil(10 * seconds)
-
-/** Returns a prefix that `KEYS_PER_PREFIX` of the filled keys share. */
-const prefixName = (at: number): string => keyName(at * KEYS_PER_PREFIX).slice(0, -Math.log10(KEYS_PER_PREFIX))
+/** The prefix that the first `KEYS_PER_PREFIX` filled keys share. */
+const PREFIX = keyName(0).slice(0, -Math.log10(KEYS_PER_PREFIX))
 
 /** A client library and the cluster that it drives. */
 export interface Contender {
@@ -45,8 +41,6 @@ export class WorkloadTrial implements Trial {
   readonly #contender: Contender
   readonly #shape: WorkloadShape
   #process: GeneratorProcess<WorkloadCommands> | undefined
-  /** Prefix 0 is for repeated loads. */
-  #nextPrefix = 1
 
   constructor(contender: Contender, shape: WorkloadShape) {
     this.subject = contender.subject
@@ -77,34 +71,23 @@ export class WorkloadTrial implements Trial {
     return process
   }
 
-  /** For idle clients, an operation is one second, and the latencies are those of a change after the measurement. */
   async #measure(process: GeneratorProcess<WorkloadCommands>, pass: Pass): Promise<LoadResult> {
-    const { scenario, clients } = this.#shape
-    const isIdle = scenario === 'idle'
-    const run = (seconds: number, prefixes: readonly string[]) =>
-      process.call('run', { seconds, prefixes }, seconds * 1_000 + OVERRUN_MS_MAX)
-    const repeated = [prefixName(0)]
-    if (pass.hasLeadIn) await run(LEAD_IN_SECONDS, repeated)
+    const { clients } = this.#shape
+    const run = (seconds: number) => process.call('run', { seconds, prefix: PREFIX }, seconds * 1_000 + OVERRUN_MS_MAX)
+    if (pass.hasLeadIn) await run(LEAD_IN_SECONDS)
     await pass.onStart?.()
-    const result = await run(
-      // In one renewal interval, each client renews its lease once.
-      isIdle && pass.onStart !== undefined ? TTL_SECONDS / 3 : pass.seconds,
-      scenario === 'first-load'
-        ? Array.from({ length: firstLoadsIn(pass.seconds) }, () => prefixName(this.#nextPrefix++))
-        : repeated,
-    )
+    const result = await run(pass.seconds)
     pass.onEnd?.()
     const connections = connectedPorts([process.pid]).length
     if (connections < clients) throw new Error(`${clients} clients had only ${connections} connections`)
-    const latenciesMs = [...result.latenciesMs, ...(await process.call('check', undefined, OVERRUN_MS_MAX))]
-    const operations = isIdle ? result.seconds : result.latenciesMs.length
+    await process.call('check', undefined, OVERRUN_MS_MAX)
+    const operations = result.latenciesMs.length
     return {
       operations,
       perSecond: operations / result.seconds,
       errors: 0,
       firstError: '',
-      p99Micros: percentile(latenciesMs, 99) * 1_000,
-      attempts: result.attempts,
+      p99Micros: percentile(result.latenciesMs, 99) * 1_000,
       generatorCpu: result.cpuMicros,
     }
   }

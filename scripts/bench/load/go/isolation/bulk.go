@@ -39,12 +39,9 @@ func bulkCall(client *clientv3.Client, options argument, values []string, at int
 			return 0, err
 		}
 		return checked(len(response.Kvs))
-	case "counts", "writing-counts":
-		steps := []clientv3.Op{clientv3.OpGet(prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())}
-		if options.Job == "writing-counts" {
-			steps = append(steps, clientv3.OpPut("counted/"+prefix, values[0]))
-		}
-		response, err := client.Txn(ctx).Then(steps...).Commit()
+	case "writing-counts":
+		count := clientv3.OpGet(prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		response, err := client.Txn(ctx).Then(count, clientv3.OpPut("counted/"+prefix, values[0])).Commit()
 		if err != nil {
 			return 0, err
 		}

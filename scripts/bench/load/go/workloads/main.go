@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -21,14 +20,13 @@ type argument struct {
 	Callers   int
 	Endpoints []string
 	Seconds   float64
-	Prefixes  []string
+	Prefix    string
 }
 
 type runResult struct {
 	LatenciesMs []float64 `json:"latenciesMs"`
 	Seconds     float64   `json:"seconds"`
 	CPUMicros   int64     `json:"cpuMicros"`
-	Attempts    int64     `json:"attempts"`
 }
 
 func main() {
@@ -51,11 +49,10 @@ func main() {
 		case "run":
 			before, start := cpuMicros(), time.Now()
 			latencies := current.run(command.Argument)
-			response = runResult{latencies, time.Since(start).Seconds(), cpuMicros() - before, atomic.SwapInt64(&attempts, 0)}
+			response = runResult{latencies, time.Since(start).Seconds(), cpuMicros() - before}
 		case "check":
-			response = []float64{}
 			if current.check != nil {
-				response = current.check()
+				current.check()
 			}
 		default:
 			must(fmt.Errorf("unknown command %q", command.Name))
