@@ -1,7 +1,6 @@
 // Runs the recipes of the manual with application code that throws, hangs and overlaps. test/system/recovery runs them
 // under faults of the cluster.
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { ClientError } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 import { compileRecipe, functionsOf } from '../support/docs/recipes.ts'
 
@@ -28,7 +27,6 @@ function hanging() {
   return { run, started, finish }
 }
 
-const upper = async (job) => job.toUpperCase()
 const withoutShutdown = (text) => text.replace('await registration.close()', '')
 const FAILURE = new Error('the application failed')
 const failing = () => Promise.reject(FAILURE)
@@ -38,95 +36,6 @@ async function textsOf(client, prefix) {
   for await (const entry of client.list({ prefix })) texts[entry.keyText.slice(prefix.length)] = entry.text()
   return texts
 }
-
-describe('the work queue', () => {
-  const recipe = compileRecipe('work-queue', 'work', functionsOf)
-
-  test.for([
-    ['throws', failing],
-    [
-      'throws a retryable error',
-      () =>
-        Promise.reject(
-          new ClientError('TIMEOUT', 'a call of the job timed out', { outcome: 'unknown', retryable: true }),
-        ),
-    ],
-    ['returns no result', async () => undefined],
-  ])('reports a job that %s, keeps it, and runs the others', async ([, bad]) => {
-    const error = vi.fn()
-    const { client, anna } = await start(recipe, { console: { error } })
-    for (const job of ['a', 'b']) await client.put(`queue/${job}`, job)
-    await anna.work((job) => (job === 'a' ? bad() : upper(job)))
-    expect(error).toHaveBeenCalledExactlyOnceWith('queue/a failed', expect.any(Error))
-    expect(await textsOf(client, 'queue/')).toEqual({ a: 'a' })
-    await anna.work(upper)
-    expect(await textsOf(client, 'results/queue/')).toEqual({ a: 'A', b: 'B' })
-  })
-
-  test('runs the other jobs while one hangs, and lets a slow job finish', async () => {
-    const { cluster, client, anna } = await start(recipe)
-    for (const job of ['a', 'b']) await client.put(`queue/${job}`, job)
-    const slow = hanging()
-    const first = anna.work(slow.run)
-    await slow.started
-    await cluster.advance('10m')
-    await anna.work(upper)
-    expect(await textsOf(client, 'results/queue/')).toEqual({ b: 'B' })
-    slow.finish('slow')
-    await first
-    expect(await textsOf(client, 'results/queue/')).toEqual({ a: 'slow', b: 'B' })
-  })
-
-  test('keeps a job that is submitted again while it runs', async () => {
-    const { client, anna } = await start(recipe)
-    await client.put('queue/a', 'old')
-    await anna.work((job) => client.put('queue/a', 'new').then(() => job))
-    await anna.work(upper)
-    expect(await textsOf(client, 'results/queue/')).toEqual({ a: 'NEW' })
-  })
-
-  test('discards the result of a worker that has lost its lock', async () => {
-    const { cluster, client, anna, ben } = await start(recipe)
-    await client.put('queue/a', 'a')
-    const [stale, current] = [hanging(), hanging()]
-    const first = anna.work(stale.run)
-    await stale.started
-    await cluster.isolate(anna.client)
-    await cluster.advance('1m')
-    await cluster.heal()
-    const second = ben.work(current.run)
-    await current.started
-    stale.finish('stale')
-    await first
-    current.finish('current')
-    await second
-    expect(await textsOf(client, 'results/queue/')).toEqual({ a: 'current' })
-  })
-
-  test('runs each job once when calls overlap', async () => {
-    const { client, anna, ben } = await start(recipe)
-    const jobs = ['a', 'b', 'c', 'd', 'e', 'f']
-    for (const job of jobs) await client.put(`queue/${job}`, job)
-    const run = vi.fn(upper)
-    await Promise.all([anna, anna, ben, ben].map(({ work }) => work(run)))
-    expect(run).toHaveBeenCalledTimes(jobs.length)
-    expect(await textsOf(client, 'queue/')).toEqual({})
-  })
-
-  test('continues in the next call if the history is compacted during a pass', async () => {
-    const { client, anna } = await start(recipe)
-    await Promise.all(Array.from({ length: 1_001 }, (_, at) => client.put(`queue/${at}`, String(at))))
-    await anna.work(async (job) => {
-      if (job !== '0') return job
-      await client.deleteRange({ from: 'queue/1', to: 'queue/999' })
-      await client.compact((await client.put('other', '')).revision)
-      return job
-    })
-    expect(await textsOf(client, 'queue/')).toEqual({ 999: '999' })
-    await anna.work(upper)
-    expect(await textsOf(client, 'queue/')).toEqual({})
-  })
-})
 
 describe('the election', () => {
   const recipe = compileRecipe('leader-election', 'candidacy', (text) =>

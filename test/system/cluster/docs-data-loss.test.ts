@@ -169,7 +169,7 @@ test('a store is replaced only by an intact backup, and is recovered from one ma
   await succeeds(sh('quorate backup intact --store orders'))
   await cluster.put(orders, 'n1', 'key', 'later')
 
-  const replace = unrunBlock('operations/store-recovery', 'restore orders.backup')
+  const replace = unrunBlock('operations/stores', 'restore orders.backup')
   for (const mistake of ['head -c -1 intact > orders.backup', 'quorate backup - --store main > orders.backup']) {
     await succeeds(sh(mistake))
     expect((await sh(replace)).code, mistake).not.toBe(0)
@@ -182,7 +182,7 @@ test('a store is replaced only by an intact backup, and is recovered from one ma
   await cluster.put(orders, 'n1', 'key', 'in no backup')
   await Promise.all(cluster.machines.map((machine) => machine.stop('SIGTERM')))
   for (const { dataDir } of cluster.machines.slice(1)) rmSync(join(dataDir, 'stores'), { recursive: true })
-  await succeeds(sh(unrunBlock('operations/store-recovery', 'quorate recover')))
+  await succeeds(sh(unrunBlock('operations/stores', 'quorate recover')))
   await cluster.startAll()
   expect(await values()).toEqual(['in no backup', 'main'])
 }, 240_000)

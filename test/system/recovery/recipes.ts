@@ -24,13 +24,14 @@ function perInstance(text: string): string {
   return text.replace(key, 'instance').replace(shutdown, '')
 }
 
+const QUEUE = compileRecipe('work-queue', 'work', (text) => text.replace('CLAIM_MS = 60_000', 'CLAIM_MS = 3_000'))
+
 const RECIPES = {
   settings: recipe('live-settings', 'settings'),
   election: recipe('leader-election', 'candidacy'),
   following: recipe('leader-election', '', undefined, 1),
   limiter: recipe('rate-limiter', 'isAllowed', functionsOf),
   registry: recipe('service-registry', 'registration, services', perInstance),
-  queue: recipe('work-queue', 'work', functionsOf),
   cache: recipe('cache-invalidation', 'cache, cached, prices'),
   redlock: recipe('migrating-from-redlock', 'using', functionsOf),
 }
@@ -117,9 +118,14 @@ function periodic(app: Application, { cron, accounts, daysDone }: Resources): vo
     }),
   )
   app.probes.set('queue recipe', (state) => differenceFrom(state, JOBS, []))
-  app.loop('queue recipe', async () => {
-    await (await RECIPES.queue(app)).work((job) => app.sleep(200).then(() => job))
-    await app.sleep(1_000)
+  app.run('queue recipe', async () => {
+    const { work } = await QUEUE({
+      client: app.client,
+      Date: { now: () => Math.floor(world.nowMs) },
+      Math: { ceil: Math.ceil, floor: Math.floor, random: () => app.prng.below(1_000) / 1_000 },
+      setTimeout: (wake: () => void, ms: number) => void app.sleep(ms).then(wake, wake),
+    })
+    await work(() => app.sleep(200).then(() => 'done'), app.stopped)
   })
 }
 

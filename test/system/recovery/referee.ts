@@ -58,8 +58,10 @@ export class Referee {
     const value = String(++this.#tick)
     this.#changedAtMs = this.#world.nowMs
     const other = this.#prng.chance(1, 3) ? this.client.delete(key) : this.client.put(key, value)
-    const keys = [TICK, TIMEOUT, PRICE, ...(this.#world.calm.aborted ? [] : [JOBS + value])]
-    await Promise.all([other, ...keys.map((name) => this.client.put(name, value))])
+    const writes = [TICK, TIMEOUT, PRICE].map((name) => this.client.put(name, value))
+    const job = { id: value, body: '', attempts: 0 }
+    if (!this.#world.calm.aborted) writes.push(this.client.putJson(`${JOBS}${'0'.repeat(15)}/${value}`, job))
+    await Promise.all([other, ...writes])
   }
 
   /** Writes more to unrelated keys than the nodes keep in memory for their watches. */

@@ -65,7 +65,7 @@ const recreate: Procedure = async (operator, prng) => {
   await dropAndCreate(operator, prng, anyStore(operator, prng))
 }
 
-/** docs/operations/store-recovery.md#restore-a-store */
+/** docs/operations/stores.md#restore-a-store */
 const restoreStore: Procedure = async (operator, prng) => {
   const { site } = operator
   const name = anyStore(operator, prng)
@@ -106,7 +106,7 @@ const restoreOnStoppedMachine: Procedure = async (operator, prng) => {
 }
 
 /**
- * docs/operations/store-recovery.md#restore-main-beside-stores. The stores are left unregistered, so that `doctor` must
+ * docs/operations/stores.md#restore-main-beside-stores. The stores are left unregistered, so that `doctor` must
  * name them.
  */
 const restoreMain: Procedure = async (operator, prng) => {
