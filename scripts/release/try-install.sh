@@ -5,7 +5,7 @@
 # Run it before a release, because a dependency may have dropped a Node.js version that `engines` allows.
 # Needs the npm registry and the ports 17700 to 17721.
 #
-#   scripts/release/try-install.sh               the oldest supported versions, 24 and 26
+#   scripts/release/try-install.sh               the oldest supported version and the latest
 #   scripts/release/try-install.sh 26.0.0        only these versions
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -66,7 +66,7 @@ npm_install ${allow[@]+"${allow[@]}"} "git+file://$work/clone" "$client_archive"
 run_cluster
 echo "a git URL on Node.js $(node --version): passed"
 
-for version in 5.4 latest; do
+for version in 5.6 latest; do
   project "typescript-$version"
   npm_install "$archive" "typescript@$version" @types/node@26
   sed -n '/^```ts$/,/^```$/p' "$root/docs/guides/client.md" | sed '/^```/d' >client.ts

@@ -83,7 +83,9 @@ async function open(options: ServiceOptions): Promise<ServiceCommands['step']> {
 
 /** Follows a counter through the etcd API, which must report every value in order. */
 async function watchCounter({ etcd3Module, endpoints, ca, token }: ServiceOptions, key: string): Promise<() => number> {
-  const etcd = etcd3Connector(etcd3Module, endpoints, ca, { username: 'shop', password: token })()
+  // etcd3 logs in without its gRPC options, so it would send an IP address as the TLS server name.
+  const hosts = endpoints.map((url) => url.replace('127.0.0.1', 'localhost'))
+  const etcd = etcd3Connector(etcd3Module, hosts, ca, { username: 'shop', password: token })()
   const watcher = etcd.watch().key(key).watcher()
   let count = 0
   watcher.on('put', ({ value }: Etcd3Entry) => strictEqual(value.toString(), String(++count)))

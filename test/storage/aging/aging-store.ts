@@ -30,6 +30,9 @@ const LIMITS = {
 /** Identifies the only timer that `settle` ignores. On a busy machine, a pause within a pass can be even longer. */
 const SMALL_PORTION_DELAY_MS = 60_000
 
+/** A scan for due timers reads hundreds of rows. Like the leader, the store lets several entries share one. */
+const EXPIRY_DELAY_MS = 500 * SCALE
+
 /** What a stored value counts as in the formula of docs/operations/sizing.md. */
 const sizeOf = ({ key, value }) => (value?.length ?? 0) + 2 * key.length + 150
 
@@ -99,7 +102,7 @@ export class AgingStore {
 
   async #expireTimers() {
     const { timers } = this.store
-    while (timers.nextExpiryMs <= this.#timeMs) {
+    while (timers.nextExpiryMs + EXPIRY_DELAY_MS <= this.#timeMs) {
       const due = (await timers.first(250)).filter(({ expiresAtMs }) => expiresAtMs <= this.#timeMs)
       if (due.length > 0) await this.#apply([{ op: 'expire-timers', leases: due.map(({ number }) => timerId(number)) }])
     }

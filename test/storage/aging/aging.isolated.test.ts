@@ -17,7 +17,7 @@ import { put, randomName, SHAPES } from './shapes.ts'
 
 /** The name, the operations before scaling, and the weight of each shape. */
 const WORKLOADS = [
-  ['mixed', scaled(5.5e6, 10e6), { largeValues: 1, smallKeys: 400, logins: 150, queue: 150, orders: 30, clients: 20 }],
+  ['mixed', scaled(6e6, 10e6), { largeValues: 1, smallKeys: 400, logins: 150, queue: 150, orders: 30, clients: 20 }],
   ['large values', 50e3, { largeValues: 1 }],
   ['counters', 5.5e6, { counters: 1 }],
 ].slice(0, IS_FULL ? 1 : undefined)

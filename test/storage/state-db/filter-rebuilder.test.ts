@@ -94,6 +94,7 @@ describe.each([
     // Some names recur. A flushed entry does not keep the long names that it deletes.
     const someName = () => `${prng.below(prng.pick([300, 1e9]))}/`.padEnd(prng.pick([0, 0, 140]), '.')
     let rewriting
+    let finishedAtRestart = 0
     for (let step = 0; seen.finished < 15; step++) {
       const store = storage.current
       const writer = new Writer(store)
@@ -120,7 +121,9 @@ describe.each([
       }
       if (prng.chance(1, 4)) await store.drain()
       if (prng.chance(1, 30)) rewriting ??= storage.rewrite().then(() => (rewriting = undefined))
-      if (step % 100 < 99) continue
+      // A restart resets the count of obsolete keys, so regular ones could prevent all further rebuilds.
+      if (step % 100 < 99 || seen.finished === finishedAtRestart) continue
+      finishedAtRestart = seen.finished
       await rewriting
       await store.close()
       storage = await fixture.open(LIMITS)

@@ -83,9 +83,10 @@ test("nodes, stores, the CLI and the client work under Plug'n'Play", { timeout: 
   expect(await read('words/part-00001')).toBe('a\t2\nb\t1\n')
   expect(await read('audit.log')).toContain('shop/greeting')
 
-  await quorate('backup', 'today.backup')
+  await quorate('backup', 'today.backup', '--store', 'main')
   await expect.poll(() => yarn('quorate', 'backup', 'verify', backups, '--all-stores')).toContain('intact')
   await cluster.kill('n1')
-  for (const [at, source] of ['today.backup', backups, cluster.machine('n1').dataDir].entries())
-    await yarn('quorate', 'restore', source, '--data-dir', `restored-${at}`, '--name', 'r', '--copy', '--accept-loss')
+  const sources = [['today.backup'], [backups, '--accept-loss'], [cluster.machine('n1').dataDir, '--accept-loss']]
+  for (const [at, source] of sources.entries())
+    await yarn('quorate', 'restore', ...source, '--data-dir', `restored-${at}`, '--name', 'r', '--copy')
 })

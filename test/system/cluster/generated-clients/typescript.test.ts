@@ -53,7 +53,7 @@ it('works with openapi-fetch', async (context) => {
     import type { paths } from './api.js'
     const api = createClient<paths>({ baseUrl })
     {
-      ${unrunBlock('guides/http', 'api.PUT')}
+      ${unrunBlock('reference/http-rules', 'api.PUT')}
       if (data !== 'dark') throw new Error("the manual's example has stored " + data)
     }
     for (const [at, blob] of blobs.entries()) {
