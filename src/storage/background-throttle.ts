@@ -2,6 +2,9 @@
 // bounds the work's share of the event loop and the disk.
 import type { Clock, Timer } from '../node/ports.ts'
 
+/** A slice appears to take as long as a suspension of the process, or a hung disk, that interrupts it. */
+const PAUSE_MS_MAX = 60_000
+
 export class BackgroundThrottle {
   readonly #clock: Clock
   readonly #pauseFactor: number
@@ -25,7 +28,7 @@ export class BackgroundThrottle {
    */
   async pauseAfter(sliceMs: number, msMin = 1, msMax = Infinity): Promise<void> {
     if (this.#isStopped) return
-    const ms = Math.max(msMin, Math.min(this.#pauseFactor * sliceMs, msMax))
+    const ms = Math.max(msMin, Math.min(this.#pauseFactor * sliceMs, msMax, PAUSE_MS_MAX))
     await new Promise<void>((end) => {
       this.#pause = { timer: this.#clock.after(ms, end), end }
     })

@@ -18,6 +18,7 @@ async function measure(clock: VirtualClock, rest: Promise<void>): Promise<number
 it.each([
   ['in proportion to the slice', 20, undefined, undefined, 80],
   ['for at most the given time', 20, 1, 30, 30],
+  ['for a minute after the process was suspended for an hour', 3_600_000, undefined, undefined, 60_000],
   ['for a millisecond after a slice that took no time', 0, undefined, undefined, 1],
   ['for the shortest time where the longest is shorter still', 20, 2, -5, 2],
 ])('pauses %s', async (_name, sliceMs, msMin, msMax, expected) => {
