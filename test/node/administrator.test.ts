@@ -52,6 +52,15 @@ describe('the token in --admin-token-file', () => {
     expect(cluster.node('n1').permissions()).toMatchObject({ mode: 'enforce', accounts: [{ name: 'admin' }] })
     expect(await ask(cluster, credentials, put)).toBe('put')
   })
+
+  it('keeps a new store from reporting that accounts are off', async () => {
+    const cluster = new MemoryCluster(1, { adminTokenHash: HASH })
+    await cluster.start('n1')
+    const self = () => cluster.node('n1').nodeFor(undefined).self()
+    await expect(self()).rejects.toMatchObject({ code: 'NOT_READY' })
+    await cluster.until(() => cluster.node('n1').readiness().ok)
+    expect(await self()).toMatchObject({ mode: 'enforce', account: '' })
+  })
 })
 
 it('the first token of an additional store has its origin and creation time', async () => {
