@@ -33,7 +33,7 @@ import type { PurgeStatus } from '../api/json/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/json/status.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type * as facade from './facade.ts'
-import { TOKEN_STALE_MAX_MS, tokenUnconfirmed } from './errors.ts'
+import { awaitingAdministrator, TOKEN_STALE_MAX_MS, tokenUnconfirmed } from './errors.ts'
 import type { WriteAuthor } from './writes/pending-write.ts'
 import type { NodeServices } from './services.ts'
 import { contained, type FaultHandler } from '../lib/contain.ts'
@@ -56,6 +56,7 @@ export interface RequestTarget {
   readonly services: Pick<
     NodeServices,
     | 'reads'
+    | 'awaitsAdministrator'
     | 'contendedKeys'
     | 'listings'
     | 'watches'
@@ -437,13 +438,16 @@ export class RequestContext implements facade.NodeWithValues {
     return this.#admitted(ranges.map((range) => ({ kind: 'write', range })))
   }
 
-  /**
-   * Catches up with the leader first if the token is unknown, because it may be newer than this node's state. Without a
-   * leader, reports what is known locally.
-   */
+  /** Catches up with the leader first if the token is unknown, because it may be newer than this node's state. */
   async self(): Promise<facade.SelfReport> {
+    // The mode is still `off`, from which callers would conclude that they need no token.
+    if (this.#services.awaitsAdministrator) throw awaitingAdministrator()
     await this.#client.verify()
-    if (this.#client.isUnknown) await this.#authorizeLinearizable([]).catch(() => {})
+    if (this.#client.isUnknown)
+      await this.#authorizeLinearizable([]).catch((error: QuorateError) => {
+        // A token that is certainly invalid is not an error here: the report then has no account.
+        if (error.isRetryable) throw error
+      })
     const rejection = this.#client.jwtRejection
     if (rejection?.isRetryable === true) throw rejection
     return this.#client.report()

@@ -358,9 +358,10 @@ describe('a new token', () => {
     const [behind] = cluster.followers
     await change(revoke)
     await cluster.advance(100)
+    const self = () => cluster.settled(cluster.node(behind).nodeFor(credentials('shop')).self())
+    expect(await self()).toMatchObject({ mode: 'enforce', account: '' })
     cluster.isHeld = ({ to, from }) => [to, from].includes(cluster.idOf(behind))
-    const found = await cluster.settled(cluster.node(behind).nodeFor(credentials('shop')).self())
-    expect(found).toMatchObject({ mode: 'enforce', account: '' })
+    await expect(self()).rejects.toMatchObject({ isRetryable: true })
   })
 })
 
