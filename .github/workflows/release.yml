@@ -1,4 +1,4 @@
-# Publishes both packages and the image for a tag such as v0.14.0. docs/internals/releasing.md lists its settings.
+# Publishes both packages and the image for a tag such as v0.15.0. docs/internals/releasing.md lists its settings.
 name: Release
 on:
   push:

@@ -30,7 +30,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: restore
-      image: quorate:0.14.0
+      image: quorate:0.15.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

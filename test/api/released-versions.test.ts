@@ -43,6 +43,7 @@ const RELEASED_OPERATIONS = {
   '7': [],
   '8': ['30 lease-claim alone: lease'],
   '9': [],
+  '10': ['31 expire-timers leader: leases'],
 }
 const RELEASED_LIMITS = {
   commandKeysMax: 50_000,
@@ -78,6 +79,7 @@ const RELEASED_LIMITS = {
   reservedIdempotencyKeys: 10_000,
   deletionsBytesMax: 67_108_864,
   deletionsBytesMaxV9: 134_217_728,
+  memoryTtlMsMax: 10_000,
 }
 const LATEST_RELEASED = Math.max(...Object.keys(RELEASED_OPERATIONS).map(Number))
 
