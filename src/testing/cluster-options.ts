@@ -13,7 +13,10 @@ export interface TestClusterOptions {
    * replays exactly. Default: true.
    */
   readonly realTime?: boolean
-  /** Advances fake timers that `advance` cannot detect. For node:test, use `(ms) => t.mock.timers.tick(ms)`. */
+  /**
+   * Advances fake timers that `advance` cannot detect. For node:test, use `(ms) => t.mock.timers.tick(ms)`. Time then
+   * passes one second at a time. To skip days, omit this option and give your application the cluster's `now`.
+   */
   readonly tick?: (ms: number) => unknown
   /** Receives the log records of all nodes. By default, they are discarded. */
   readonly logger?: Logger

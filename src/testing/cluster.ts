@@ -52,7 +52,7 @@ export type CreatedTestStore = Omit<TestCluster, 'createStore' | 'createShards' 
  * A subset of the properties and methods of `CreatedTestStore`. Applications may implement this type, so later releases
  * add nothing to it.
  */
-export type TestStore = Omit<CreatedTestStore, 'freeze' | 'thaw' | 'partition' | 'silence'>
+export type TestStore = Omit<CreatedTestStore, 'freeze' | 'thaw' | 'partition' | 'silence' | 'now'>
 
 export class TestCluster implements AsyncDisposable {
   readonly #clock: VirtualClock
@@ -153,6 +153,12 @@ export class TestCluster implements AsyncDisposable {
     }
     return running.filter(isFollowing).length * 2 > this.#members.size ? leader.name : undefined
   }
+
+  /**
+   * Returns the time of the cluster's clock, in whole milliseconds since the Unix epoch. It includes the time that
+   * `advance` has skipped. Pass it to your application in place of `Date.now`.
+   */
+  readonly now = (): number => Math.floor(this.#clock.wallMs())
 
   /** Creates a client of this cluster. */
   client(options: Omit<ClientOptions, 'endpoints'> = {}): Client {

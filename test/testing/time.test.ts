@@ -190,3 +190,53 @@ test.each([1, 3])('skipped time is no stall, so %d nodes pass a year in a few st
   expect(settled.mock.calls.length).toBeLessThan(2_000)
   expect([await client.get('plan'), lock.signal.aborted]).toEqual([undefined, false])
 })
+
+test('shows its clock, which moves only with advance unless it follows real time', async () => {
+  await using cluster = await testCluster({ seed: 1, realTime: false })
+  const { now } = cluster
+  const startMs = now()
+  expect(new Date(startMs).toISOString()).toMatch(/^2026-12-01T00:00:/)
+  const store = await cluster.createStore('other')
+  const createdMs = now()
+  await cluster.client().put('a', '1')
+  expect(now()).toBe(createdMs)
+  await cluster.advance('1h')
+  expect([now(), store.now()]).toEqual([createdMs + 3_600_000, createdMs + 3_600_000])
+  await cluster.advance(0.25)
+  expect(Number.isInteger(now())).toBe(true)
+})
+
+const CLOCKS = {
+  'real timers': () => {},
+  'fake timers': () => vi.useFakeTimers(),
+  'its clock as Date.now': (cluster) => {
+    const dateNow = vi.spyOn(Date, 'now').mockImplementation(cluster.now)
+    onTestFinished(() => dateNow.mockRestore())
+  },
+}
+
+test.each([1, 3].flatMap((nodes) => Object.keys(CLOCKS).map((clock) => [nodes, clock])))(
+  'a cluster of %d with %s skips a month in a few steps, expires its keys, and keeps working',
+  async (nodes, clock) => {
+    const DAY_MS = 86_400_000
+    await using cluster = await testCluster({ nodes, seed: 1 })
+    CLOCKS[clock](cluster)
+    const client = cluster.client()
+    for (const days of [1, 30, 31]) await client.put(`days/${days}`, '', { ttlMs: days * DAY_MS })
+    const [lock, mirror] = [await client.lock('job'), client.mirror('days/')]
+    await mirror.ready
+    const settled = vi.spyOn(VirtualClock.prototype, 'settled')
+    onTestFinished(() => settled.mockRestore())
+    const startMs = cluster.now()
+
+    await cluster.advance(30 * DAY_MS + 1_000)
+    expect(settled.mock.calls.length).toBeLessThan(500)
+    expect(Math.floor((cluster.now() - startMs) / DAY_MS)).toBe(30)
+    expect([await client.get('days/1'), await client.get('days/30')]).toEqual([undefined, undefined])
+    expect((await client.get('days/31')).ttlMs / DAY_MS).toBeCloseTo(1)
+    await client.put('days/new', 'x')
+    await cluster.settled()
+    expect([mirror.get('days/30'), mirror.get('days/new')?.text()]).toEqual([undefined, 'x'])
+    expect(lock.signal.aborted).toBe(false)
+  },
+)
