@@ -252,7 +252,7 @@ it('a slice waits for reads from before the last write, and the next write waits
 
   const freeBytes = vi.spyOn(nodeFileSystem, 'freeBytes')
   const slice = holdCompaction()
-  const compacting = engine.compactSlice(recordsAfter(0), () => {})
+  const compacting = engine.compactSlice(recordsAfter(0), { wantedBytes: 0, onProgress: () => {} })
   const writing = write(3)
   // The engine cannot close while these are held.
   onTestFinished(() => [slowRead.resolve([]), slice.resume()])
@@ -267,4 +267,24 @@ it('a slice waits for reads from before the last write, and the next write waits
   slice.resume()
   await Promise.all([reading, compacting, writing])
   expect(await engine.getMany([key])).toEqual([Buffer.of(3)])
+})
+
+it.each([
+  ['its minimum', 0, 1_000, 1],
+  ['the requested size', 5, 1_000, 5],
+  ['its maximum', 100, 1_000, 16],
+  ['a quarter of the free space', 100, 32, 8],
+])('a slice has %s', async (_name, wantedMiB, freeMiB, expectedMiB) => {
+  const options = { ...LEVELDB_DEFAULTS, maxFileSize: MiB / 4, writeBufferSize: MiB, compression: false }
+  const engine = await openDatabase(`${fixture.directory}/records`, 'new', options)
+  onTestFinished(() => engine.close())
+  for (let revision = 1; revision <= 20; revision++) {
+    const batch = engine.batch()
+    batch.put(recordKey({ revision, sub: 0 }), Buffer.alloc(MiB))
+    await batch.write()
+    await engine.flushMemtable()
+  }
+  vi.spyOn(nodeFileSystem, 'freeBytes').mockResolvedValue(freeMiB * MiB)
+  const { bytes } = await engine.compactSlice(recordsAfter(0), { wantedBytes: wantedMiB * MiB, onProgress: () => {} })
+  expect(Math.round(bytes / MiB)).toBe(expectedMiB)
 })

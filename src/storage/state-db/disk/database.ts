@@ -10,6 +10,7 @@ import {
   type EngineRow,
   type EngineRange,
   type RewriteTask,
+  type SliceRequest,
 } from './engine.ts'
 import { ReadFence } from './read-fence.ts'
 
@@ -68,8 +69,8 @@ export class Database implements Omit<Engine, 'close'> {
    *   while older reads are still in progress.
    * - A later flush could place a file between the inputs of a manual compaction, where its output would overlap it.
    */
-  async compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
-    return await this.#fence.write(() => this.#engine.compactSlice(range, onProgress))
+  async compactSlice(range: EngineRange, request: SliceRequest): Promise<CompactedSlice> {
+    return await this.#fence.write(() => this.#engine.compactSlice(range, request))
   }
 
   /** Counts as a write for the read fence, because LevelDB writes its memtable to a file. */

@@ -34,6 +34,13 @@ export interface EngineRange {
 /** Memory limit for one call of `rows`. */
 export const ROWS_BYTES = 256 * 1024
 
+export interface SliceRequest {
+  /** The size of the files to compact. The engine applies its own bounds, so 0 requests the smallest slice. */
+  readonly wantedBytes: number
+  /** Called while the disk responds. */
+  readonly onProgress: () => void
+}
+
 export const bytesOfRows = (rows: readonly (readonly [Buffer | string, Buffer])[]): number =>
   rows.reduce((bytes, [key, value]) => bytes + key.length + value.length, 0)
 
@@ -71,10 +78,10 @@ export interface Engine {
    */
   approximateSize(range?: EngineRange): Promise<number>
   /**
-   * Frees the space of deleted rows in the first few megabytes of a range. It counts as a write, and calls `onProgress`
-   * while the disk responds. It rejects without any effect if the disk has too little free space.
+   * Frees the space of deleted rows at the start of a range. It counts as a write. It rejects without any effect if the
+   * disk has too little free space.
    */
-  compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice>
+  compactSlice(range: EngineRange, request: SliceRequest): Promise<CompactedSlice>
   /** Frees the memtable of a database that will receive few further writes. */
   flushMemtable(): Promise<void>
   /**

@@ -12,6 +12,7 @@ import {
   type EngineBatch,
   type EngineRow,
   type EngineRange,
+  type SliceRequest,
 } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { isRecordKey } from '../format/keys.ts'
@@ -155,8 +156,8 @@ class LevelDbEngine implements Engine {
     return this.#logBytes
   }
 
-  async compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
-    return await this.#slices.compact(range, await this.#measureLogs(), onProgress)
+  async compactSlice(range: EngineRange, request: SliceRequest): Promise<CompactedSlice> {
+    return await this.#slices.compact(range, await this.#measureLogs(), request)
   }
 
   /** Compacting an empty key range only flushes the memtable. */

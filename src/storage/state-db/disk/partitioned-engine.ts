@@ -16,6 +16,7 @@ import type {
   PartitionName,
   EngineRange,
   RewriteTask,
+  SliceRequest,
   StateBatch,
   StateEngine,
 } from './engine.ts'
@@ -286,13 +287,13 @@ export class PartitionedEngine implements StateEngine {
   }
 
   /** It excludes copies as well as writes, because a slice may write to the log of its database. */
-  async compactSlice({ gte, lt }: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
+  async compactSlice({ gte, lt }: EngineRange, request: SliceRequest): Promise<CompactedSlice> {
     return await this.withoutWrites(async () => {
       const layout = this.#layout
       const database = layout.of(gte)
       const next = isRecordKey(gte) ? layout.next(layout.partitionOf(gte))?.firstKey : undefined
       const end = next === undefined || Buffer.compare(lt, next) <= 0 ? lt : next
-      const { bytes, rest } = await using([database], () => database.compactSlice({ gte, lt: end }, onProgress))
+      const { bytes, rest } = await using([database], () => database.compactSlice({ gte, lt: end }, request))
       return { bytes, rest: rest === undefined && end === lt ? undefined : { gte: rest?.gte ?? end, lt } }
     })
   }

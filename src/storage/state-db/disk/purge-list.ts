@@ -10,7 +10,7 @@ import { isRevisionBefore, purgeListKey } from '../format/keys.ts'
 import { beginValue, sealValue } from '../format/stored-value.ts'
 
 /** A full list takes about one kilobyte. */
-const CHANGES_PER_LIST = 128
+export const CHANGES_PER_LIST = 128
 
 /** Describes what to remove for one change once history is compacted past it. */
 export interface PurgeItem {

@@ -1,7 +1,7 @@
 // LevelDB keeps one key name per block in memory. If names are as long as a block, that index is as large as the data.
 // Larger blocks would slow down the uncached reads of every store, and the block size of an open database is fixed.
 // This engine therefore reopens its database once, with larger blocks, after it has received many long names.
-import type { CompactedSlice, Engine, EngineBatch, EngineRange, EngineRow } from './engine.ts'
+import type { CompactedSlice, Engine, EngineBatch, EngineRange, EngineRow, SliceRequest } from './engine.ts'
 import { InFlightCalls } from './in-flight-calls.ts'
 
 const SHORT_NAME_BYTES_MAX = 512
@@ -37,8 +37,8 @@ export class ReopeningEngine implements Engine {
     return this.#call((engine) => engine.approximateSize(range))
   }
 
-  compactSlice(range: EngineRange, onProgress: () => void): Promise<CompactedSlice> {
-    return this.#call((engine) => engine.compactSlice(range, onProgress))
+  compactSlice(range: EngineRange, request: SliceRequest): Promise<CompactedSlice> {
+    return this.#call((engine) => engine.compactSlice(range, request))
   }
 
   flushMemtable(): Promise<void> {

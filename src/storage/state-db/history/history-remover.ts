@@ -7,8 +7,8 @@
 //
 // Removal is node-local. Apply treats a tombstone below the compact revision as absent whether or not it has been
 // removed, so nodes may progress differently. The walk reads from disk and therefore stops before changes that are not
-// yet durable. It runs in small slices with longer pauses, and waits while the write-behind table is busy. Pauses
-// shrink if history would otherwise grow faster than it is removed.
+// yet durable. It runs in small slices with longer pauses. If history would otherwise grow faster than it is removed,
+// the pauses shrink, and then the slices grow.
 import { estimateVersionCount } from '../../../kv/history/retained-versions.ts'
 import { countWritten } from '../../../kv/history/revision-gaps.ts'
 import type { Revision } from '../../../kv/types.ts'
@@ -34,10 +34,11 @@ const SMALL_PORTION_DELAY_MS = 60_000
 
 export interface HistoryRemoverOptions extends WalkOptions, SweepOptions, ReclaimerOptions {
   readonly clock: Clock
-  /** No slice starts while the write-behind table is more than half full. */
+  /**
+   * No slice starts while removals fill more than half of the write-behind table. Other changes do not count, because
+   * sustained writes keep the table full.
+   */
   readonly limits: { readonly tableBytesMax: number; readonly partitions: PartitionLimits }
-  /** Returns a counter of committed changes. Only differences are meaningful. */
-  readonly changesMade: () => number
   readonly onFailure: (error: unknown) => void
 }
 
@@ -243,7 +244,7 @@ export class HistoryRemover {
   async #pause(changes: number, sliceMs: number, changesPerMs: number): Promise<void> {
     const { table, limits } = this.#options
     do await this.#throttle.pauseAfter(sliceMs, 1, maxPauseMs(changes, sliceMs, changesPerMs))
-    while (!this.#throttle.isStopped && table.sizeBytes > limits.tableBytesMax / 2)
+    while (!this.#throttle.isStopped && table.removalBytes > limits.tableBytesMax / 2)
   }
 }
 

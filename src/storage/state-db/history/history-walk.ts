@@ -16,15 +16,25 @@ import { corruptionAt } from '../format/decode-stored.ts'
 import type { EngineRow, StateEngine } from '../disk/engine.ts'
 import type { KeyReader } from '../reads/key-reader.ts'
 import { purgeListKey, purgeListsFrom, recordKey, revisionOfKey } from '../format/keys.ts'
-import { readPurgeList, type PurgeItem } from '../disk/purge-list.ts'
+import { CHANGES_PER_LIST, readPurgeList, type PurgeItem } from '../disk/purge-list.ts'
 import { isSameChange } from '../format/known-key.ts'
 import { decode } from '../disk/stored-state.ts'
 import type { HistoryRemoval, WriteBehindTable } from '../table/table.ts'
 
 /** The number of purge lists read per slice. Each list covers up to 128 changes, usually from one batch. */
-const LISTS_PER_SLICE = 4
-/** The sizes of records are unknown, so a slice copies more of them only while they turn out to be small. */
-const RECORDS_PER_SLICE = { min: 4, max: 32 }
+const LISTS_PER_SLICE = { min: 4, max: 128 }
+/**
+ * A slice visits this many changes for each one that was committed since the previous slice. Shorter pauses are not
+ * enough on a saturated node, which commits thousands of changes while a slice waits for one read. The number is above
+ * two, because a survey is repeated. It is below the rate that the pauses aim for (history-remover.ts), so that slices
+ * shrink again when pauses are enough.
+ */
+const VISITS_PER_CHANGE_MIN = 4
+/**
+ * The sizes of records are unknown, so a slice copies more of them only while they turn out to be small. It exceeds the
+ * usual number only to copy one record for each change that was committed since the previous slice.
+ */
+const RECORDS_PER_SLICE = { min: 4, usual: 32, max: 512 }
 /**
  * Removals are passed to the write-behind table whenever this many records or copied bytes have accumulated, and at the
  * end of the walk.
@@ -42,6 +52,8 @@ export interface WalkOptions {
   readonly remove: (removal: HistoryRemoval) => void
   /** Returns the metadata as of the last committed entry. */
   readonly meta: () => KvMeta
+  /** Returns a counter of committed changes. Only differences are meaningful. */
+  readonly changesMade: () => number
 }
 
 export interface WalkBounds {
@@ -74,12 +86,15 @@ export class HistoryWalk {
    * which would cause live records to be dropped.
    */
   #expected: Revision
+  /** The counter of committed changes at the previous slice. */
+  #changesSeen: number
 
   constructor(options: WalkOptions, bounds: WalkBounds) {
     this.#options = options
     this.#bounds = bounds
     this.#at = { revision: bounds.from, sub: 0 }
     this.#expected = bounds.from
+    this.#changesSeen = options.changesMade()
   }
 
   /** Processes one slice per iteration and yields its number of changes. */
@@ -111,10 +126,19 @@ export class HistoryWalk {
     remove({ records: this.#records, purgedLists: this.#purgedLists, progress: end })
   }
 
+  /** Returns the number of changes committed since the previous call. */
+  #takeNewChanges(): number {
+    const seen = this.#changesSeen
+    this.#changesSeen = this.#options.changesMade()
+    return this.#changesSeen - seen
+  }
+
   /** Reads the next purge lists. */
   async #lists(): Promise<readonly (readonly PurgeItem[])[]> {
     const { engine, limiter, where } = this.#options
-    const rows = await limiter.run(() => engine.rows(purgeListsFrom(this.#at), LISTS_PER_SLICE))
+    const wanted = Math.ceil((VISITS_PER_CHANGE_MIN * this.#takeNewChanges()) / CHANGES_PER_LIST)
+    const count = Math.min(Math.max(LISTS_PER_SLICE.min, wanted), LISTS_PER_SLICE.max)
+    const rows = await limiter.run(() => engine.rows(purgeListsFrom(this.#at), count))
     return rows.map(([key, stored]) => decode(where, key, stored, readPurgeList))
   }
 
@@ -162,8 +186,8 @@ export class HistoryWalk {
         if (!dropped.isReplaced(next)) keys.push(recordKey(dropped.at(next)))
       const stored = await limiter.run(() => engine.getMany(keys))
       const readBytes = stored.reduce((sum, value) => sum + (value?.length ?? 0), 0)
-      keysMax =
-        readBytes > COPIED_BYTES_PER_PORTION ? RECORDS_PER_SLICE.min : Math.min(2 * keysMax, RECORDS_PER_SLICE.max)
+      const wanted = Math.min(Math.max(RECORDS_PER_SLICE.usual, this.#takeNewChanges()), RECORDS_PER_SLICE.max)
+      keysMax = readBytes > COPIED_BYTES_PER_PORTION ? RECORDS_PER_SLICE.min : Math.min(2 * keysMax, wanted)
       for (const [nth, key] of keys.entries()) {
         const value = stored[nth]
         if (value === undefined && revisionOfKey(key) < sweptBelow) continue
