@@ -38,7 +38,7 @@ export type { ReadWriteLock } from './coordination/read-write-lock.ts'
 export type { Semaphore } from './coordination/semaphore.ts'
 export type { Settings, SettingsOptions } from './settings/settings.ts'
 export type { SettingChanges, SettingValues } from './settings/setting-values.ts'
-export type { SchemaOutput, StandardSchema } from './options/schema.ts'
+export type { SchemaOutput, StandardSchema } from './entries/schema.ts'
 export type {
   AddOptions,
   CallOptions,

@@ -92,7 +92,7 @@ const LOSSY = [
   { stock: NaN },
   [-Infinity],
   [1, undefined],
-  { price: Math.random },
+  [Math.random],
   { kind: Symbol('kind') },
   { at: new Date('never') },
   { toJSON: () => ({ hidden: new Map() }) },

@@ -22,7 +22,9 @@ test('calls have the expected result types', () => {
   expectTypeOf<Client['delete']>().returns.resolves.toEqualTypeOf<DeleteResult>()
   expectTypeOf<Client['put']>().parameter(0).toEqualTypeOf<string | Uint8Array>()
   expectTypeOf<GetResult>().toExtend<Entry>()
-  expectTypeOf<ReturnType<Entry['json']>>().toBeUnknown()
+  expectTypeOf((entry: Entry) => entry.json()).returns.toBeUnknown()
+  type Numeric = StandardSchema & { '~standard': { types?: { output: number } } }
+  expectTypeOf((entry: Entry, schema: Numeric) => entry.json({ schema })).returns.toBeNumber()
   expectTypeOf<ClientError['outcome']>().toEqualTypeOf<'not-applied' | 'unknown'>()
   // putJson takes no content type, and delete takes no ifAbsent.
   expectTypeOf<Parameters<Client['putJson']>[2]>().not.toHaveProperty('contentType')

@@ -8,13 +8,13 @@ const LONG_INTEGER = /(?<![\w.])(?:\d{16,}|0x[\da-f]{14,}|[\d.]+e\+?\d{3,})(?![\
 
 export const ROUNDED_INTEGER = 'has an integer that a number cannot hold exactly; store it as a string'
 
-/** Whether `value`, which was parsed from all or a part of `text`, contains a rounded integer. */
+/** Whether `value`, which was parsed from all or a part of `text` and may have passed a schema, contains a rounded integer. */
 export function hasRoundedInteger(text: string, value: unknown): boolean {
   if (!MAY_BE_LONG.test(text)) return false
   // A setting may be a number in quotes. Within an object or an array, a string stays a string.
   const numbers = (/^\s*[[{]/.test(text) ? text.replace(STRING, '""') : text).match(LONG_INTEGER) ?? []
-  const rounded = new Set(numbers.filter((digits) => !isExact(digits)).map(Number))
-  return rounded.size > 0 && contains(value, rounded)
+  const rounded = numbers.filter((digits) => !isExact(digits)).flatMap((digits) => [Number(digits), -Number(digits)])
+  return rounded.length > 0 && containsAny(value, new Set(rounded.flatMap(formsOf)))
 }
 
 function isExact(digits: string): boolean {
@@ -26,7 +26,17 @@ function isExact(digits: string): boolean {
   )
 }
 
-function contains(value: unknown, magnitudes: ReadonlySet<number>): boolean {
-  if (typeof value === 'number') return magnitudes.has(Math.abs(value))
-  return typeof value === 'object' && value !== null && Object.values(value).some((part) => contains(part, magnitudes))
+/** A schema may convert the number to a string or a bigint, which does not restore its digits. */
+const formsOf = (number: number): unknown[] =>
+  Number.isFinite(number) ? [number, String(number), BigInt(number)] : [number]
+
+function containsAny(value: unknown, wanted: ReadonlySet<unknown>): boolean {
+  // The loop also visits the parts that it adds. It visits each once, because a schema may return a cycle.
+  const parts = new Set([value])
+  for (const part of parts) {
+    if (wanted.has(part)) return true
+    if (typeof part !== 'object' || part === null) continue
+    for (const member of part instanceof Map || part instanceof Set ? part : Object.values(part)) parts.add(member)
+  }
+  return false
 }
