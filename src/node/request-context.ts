@@ -42,6 +42,7 @@ import { coordinationViewFor } from './auth/guarded-coordination.ts'
 import { checkedCopy, checkedEntries, guardedSink, handleWithCleanup } from './auth/guarded-streams.ts'
 import { scopedToAccount, redactResult } from './auth/guarded-writes.ts'
 import { missingForRenewal } from './auth/guarded-renewals.ts'
+import { checkPurgedName } from './purge/purged-name.ts'
 import type { OpenRequests } from './auth/open-requests.ts'
 
 /** The parts of the facade that the node itself implements, without permission checks. */
@@ -147,7 +148,7 @@ export class RequestContext implements facade.NodeWithValues {
   }
 
   #writeVerified(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {
-    if (this.#client.isFree && command.op !== 'auth')
+    if (this.#client.isFree && command.op !== 'auth' && command.op !== 'purge')
       return this.#node.write(command, timeoutMs, done, this.#client.author())
     // If the response that created the first administrator was lost, the client retries without a token. Return the
     // error that explains how to recover.
@@ -166,7 +167,10 @@ export class RequestContext implements facade.NodeWithValues {
         void this.#awaitPropagation().then(() => show(outcome, timing))
       const author = this.#client.author()
       const respond = command.op === 'auth' ? showWhenPropagated : show
-      this.#node.write(scopedToAccount(author, command), timeoutMs, respond, author)
+      const propose = (): void => this.#node.write(scopedToAccount(author, command), timeoutMs, respond, author)
+      if (command.op !== 'purge') return propose()
+      const options = this.#inTurn(barrier('linearizable', timeoutMs))
+      checkPurgedName(this.#services.listings, command.purgedKey, options).then(this.#contained(propose), done)
     })
   }
 

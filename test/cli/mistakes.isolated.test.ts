@@ -65,11 +65,11 @@ describe('a revert', () => {
     ['gone', 'gone/'],
     ['app/ --except app/port app/counters', 'app/counters/'],
   ])('of %s suggests the prefix %s', async (words, prefix) => {
-    expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(2, `the prefix ${prefix}\n`))
+    expect(await quorate(`revert ${words} ${flags}`)).toMatchObject(ends(2, `the prefix "${prefix}"`))
   })
 
   it('diff gives the same advice', async () => {
-    expect(await quorate('diff app --since r1')).toMatchObject(ends(2, /the prefix app\/\n/))
+    expect(await quorate('diff app --since r1')).toMatchObject(ends(2, /the prefix "app\/"/))
     for (const name of ['app/both', 'never'])
       expect(await quorate(`diff ${name} --since r1`)).toMatchObject(ends(0, /^since/))
   })

@@ -4,7 +4,6 @@ import { write, type DataIo } from '../shared/data-io.ts'
 import { entryJson, EXIT, keyJson, changeMetadataJson, displayBytes, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './format-diff.ts'
-import { checkSlash } from './matching.ts'
 import { resolvedText, type PointInTimeArgument } from './point-in-time.ts'
 import { historyTarget, type HistoryTargetOptions } from './history-target.ts'
 
@@ -14,13 +13,11 @@ export interface DiffCommandOptions extends HistoryTargetOptions {
 }
 
 export const diff = (io: DataIo, name: string | undefined, options: DiffCommandOptions): Promise<void> =>
-  runCommand(io, options, async (context) => {
-    const { client, signal } = context
+  runCommand(io, options, async ({ client, signal }) => {
     const { since, until } = options
     const moments = { since: since.moment, until: until?.moment }
     const target = historyTarget(name, options)
     const { from, to, keys, unknown } = await client.diff(target, { ...moments, signal })
-    if (keys.length + unknown.length === 0) await checkSlash(context, target, from.revision)
     if (options.json === true) {
       const rest = unknown.length === 0 ? {} : { unknown: unknown.map(keyJson) }
       await writeJson(io, { from: momentJson(from), to: momentJson(to), keys: keys.map(differenceJson), ...rest })

@@ -1,8 +1,9 @@
-// Detects a key or prefix that matches nothing. That is usually a typo, or a prefix without its final slash.
+// Detects a key or prefix that matches nothing. In a command, that is usually a typo. Nodes accept such a name from
+// applications, unless it is evidently a prefix.
 import { ClientError, type Moment } from '../../client/index.ts'
 import { displayBytes, usageError } from '../shared/output.ts'
 import type { CommandContext } from '../shared/run-command.ts'
-import { prefixBelow, type HistoryCommandTarget } from './history-target.ts'
+import type { HistoryCommandTarget } from './history-target.ts'
 
 /** Whether a key of the target exists, or has changed after `since`. Undefined if that cannot be known. */
 export async function isKnown(
@@ -23,22 +24,6 @@ export async function isKnown(
   }
 }
 
-/** Throws if the target is taken for a key, although only keys below it are known. */
-export async function checkSlash(
-  context: CommandContext,
-  target: HistoryCommandTarget,
-  since: Moment,
-  flag = '',
-): Promise<void> {
-  if (!('key' in target)) return
-  const { key } = target
-  const prefix = prefixBelow(typeof key === 'string' ? key.replace(/\/?\*+$/, '') : key)
-  if ((await isKnown(context, target, since)) !== false || (await isKnown(context, { prefix }, since)) !== true) return
-  throw usageError(
-    `${flag}${displayBytes(key)} names one key, which does not exist; for the keys below it, write the prefix ${displayBytes(prefix)}`,
-  )
-}
-
 /** Throws if a name in --except matches no key that exists, or that has existed since then. */
 export async function checkExcluded(
   context: CommandContext,
@@ -46,7 +31,6 @@ export async function checkExcluded(
   since: Moment,
 ): Promise<void> {
   if ((await isKnown(context, target, since)) !== false) return
-  await checkSlash(context, target, since, '--except ')
   const name = displayBytes('key' in target ? target.key : target.prefix)
   throw usageError(`--except ${name} matches no key, neither now nor since that point in time; check its spelling`)
 }

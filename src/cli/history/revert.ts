@@ -8,7 +8,7 @@ import { ProgressLine } from '../shared/progress.ts'
 import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './format-diff.ts'
 import { momentJson } from './diff.ts'
-import { checkExcluded, checkSlash } from './matching.ts'
+import { checkExcluded } from './matching.ts'
 import { resolvedText, type PointInTimeArgument } from './point-in-time.ts'
 import { historyTarget, type HistoryTargetOptions, type HistoryCommandTarget } from './history-target.ts'
 import { recorded } from '../shared/outcome.ts'
@@ -40,7 +40,6 @@ async function run(context: CommandContext, name: string | undefined, options: R
   const keys = targetOf(name, options)
   const { preview, warning } = await plan(context, keys, options)
   const since = preview.to.revision
-  if (preview.keys.length === 0) await checkSlash(context, keys, since)
   for (const entry of except ?? []) await checkExcluded(context, historyTarget(entry, {}), since)
   const batches = warning === undefined ? undefined : true
   if (json !== true) {

@@ -31,7 +31,7 @@ export const purgeEndpoints = [
     permission: { byNode: 'admin' },
     changes: 'other',
     description:
-      'The current value is kept, and existing backups still contain the earlier values. Waits up to the timeout for all members to finish.',
+      'The current value is kept, and existing backups still contain the earlier values. Waits up to the timeout for all members to finish. A name that is evidently a prefix is rejected with BAD_PARAMETER.',
     parameters: param.WRITE,
     body: { ...jsonBody('PurgeRequest', { key: KEY }), isRequired: true },
     responses: {

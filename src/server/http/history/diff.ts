@@ -2,6 +2,7 @@
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
+import { checkNames } from '../../../revert/mistaken-names.ts'
 import { endpoint } from '../endpoint.ts'
 import { CursorSigner } from '../parsing/cursor-signer.ts'
 import * as param from '../parsing/parameters.ts'
@@ -71,6 +72,7 @@ export const diffEndpoint = endpoint({
           : [{ revision: cursor.from }, { revision: cursor.to }]
       const now = await node.now()
       checkNotFuture(to, now)
+      if (cursor === undefined) await checkNames(node, { range, from: from.revision, except: [] })
       const isDue = isPaged ? pace.isPageDue : undefined
       const comparison = { range, rest: cursor?.rest, from: from.revision, to: to.revision, isDue }
       const { keys, unknown, next } = await readPage(node, comparison, bounds, valueBytes)

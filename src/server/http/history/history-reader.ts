@@ -31,7 +31,7 @@ export class HistoryReader implements HistoryAccess {
   readonly #reply: HttpReply
   readonly #values: ValueAccess
   #heldBytes = 0
-  /** The options for reads at a past revision. Such a read needs no read index once `now` has confirmed the state. */
+  /** The options for reads of the history. Such a read needs no read index once `now` has confirmed the state. */
   #historyOptions: NodeReadOptions
 
   /** If `pace` is given, every call fails once the client has abandoned the request. */
@@ -74,7 +74,7 @@ export class HistoryReader implements HistoryAccess {
   }
 
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysResult> {
-    return this.#read<ChangedKeysResult>((done) => this.#values.changedKeys(query, this.#options, done), documentBytes)
+    return this.#read<ChangedKeysResult>((done) => this.#values.changedKeys(query, this.#historyOptions, done), documentBytes)
   }
 
   admitWrites(ranges: readonly KeyRange[]): Promise<void> {

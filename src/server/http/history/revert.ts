@@ -4,6 +4,7 @@ import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../../api/ranges.ts'
 import { keyFromBytes } from '../../../lib/bytes.ts'
+import { checkNames } from '../../../revert/mistaken-names.ts'
 import type { PlannedWrite } from '../../../revert/revert-plan.ts'
 import { batchesOf, writeBatches } from '../../../revert/revert-writes.ts'
 import { nextStep, type RevertStep } from '../../../revert/revert.ts'
@@ -67,6 +68,7 @@ async function revert(
   const now = await node.now()
   checkNotFuture(target, now)
   const scope = { range, except, from: target.revision, to: cursor?.to ?? now.revision }
+  if (cursor === undefined) await checkNames(node, scope)
   const { plan, ...progress } = await nextStep(node, scope, request, pace.isPageDue)
   const batches = batchesOf(plan.writes).flat()
   const written = isDryRun ? undefined : await writeBatches(node, batches, scope.from, annotation)
