@@ -84,6 +84,8 @@ describe('the plan', () => {
       QUORATE_ADVERTISE: 'http://x:1',
       QUORATE_CONFIG: '/none',
       QUORATE_HEARTBEAT_MS: '60',
+      QUORATE_KEY_PREFIX: 'shop/',
+      QUORATE_NAMES: 'a,b',
     }
     const env = childEnvironment(hostile)
     expect(env).toMatchObject({ MALLOC_ARENA_MAX: '4', MALLOC_MMAP_THRESHOLD_: '524288' })

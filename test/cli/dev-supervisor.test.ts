@@ -55,11 +55,11 @@ it('restarts a child that dies, and reports it', async () => {
   expect(await supervisor!.ended).toBe(0)
 })
 
-it('does not restart a child that reports a permanent failure', async () => {
-  const { output } = run('process.exit(7)', { nodes: 1, restart: true })
+it.each([2, 7])('does not restart a child that exits with %i, because that would recur', async (code) => {
+  const { output } = run(`process.exit(${code})`, { nodes: 1, restart: true })
   expect(supervisor!.isActive('n1')).toBe(true)
   expect(await supervisor!.ended).toBe(1)
-  expect(output()).toMatch(/exited with code 7$/m)
+  expect(output()).toContain(`exited with code ${code}\n`)
   expect(supervisor!.isActive('n1')).toBe(false)
 })
 

@@ -76,6 +76,15 @@ const valuesOf = (input) =>
     }
   })
 
+/** The flags that select data or access. */
+const SELECTING = new RegExp(
+  [
+    'file|secret|token|prefix|listen|^tls|^etcd-|^peer|^backup-(to|region|endpoint|sse)$|^(if-)?revision$',
+    '^(config|name|data-dir|endpoints|store|ca|cert|key|cluster|allowed-origins|trusted-proxies|from-etcd)$',
+    '^(from|to|at|since|until|lease|fence|output|prune|remove|host|by|on|dead)$',
+  ].join('|'),
+)
+
 const WITH_VALUES = COMMANDS.filter(({ command }) => command.options.some(({ required }) => required))
 
 describe.each(WITH_VALUES)('$words', ({ words, command }) => {
@@ -97,18 +106,17 @@ describe.each(WITH_VALUES)('$words', ({ words, command }) => {
     }
   })
 
-  it('keeps both values of a repeated flag, or rejects the second', async () => {
+  it('keeps both values of a repeated flag, uses the last, or rejects it if it selects data or access', async () => {
     for (const option of valued) {
       const [first, second] = valuesOf(option)
       const twice = (last) => parse([...callWithout(option), option.long, first, `${option.long}=${last}`])
-      const { options, stderr } = await twice(second)
-      const isRejected = stderr.includes(`${option.long} was given more than once`)
+      const result = await twice(second)
       const isCollected = (option.variadic || option.parseArg?.(second, option.parseArg(first))?.length === 2) ?? false
-      const isExempt =
-        words[0] === 'serve' &&
-        (NEVER_FATAL.has(option.name()) || /-(ms|size|reserve|limit|bytes)$/.test(option.name()))
-      expect(isRejected || isCollected || isExempt, `${option.long}: ${stderr}`).toBe(true)
-      if (isRejected) expect([options, isExempt]).toEqual([undefined, false])
+      const isStrict = SELECTING.test(option.name()) && !(words[0] === 'serve' && NEVER_FATAL.has(option.name()))
+      const rejection = { options: undefined, stderr: expect.stringContaining(`${option.long} was given more than once`) }
+      if (isCollected) expect(result.stderr).not.toContain('more than once')
+      else if (isStrict) expect(result, option.long).toEqual(rejection)
+      else expect(result, option.long).toEqual(await parse([...callWithout(option), option.long, second]))
       expect((await twice(first)).stderr).not.toContain('more than once')
     }
   })
@@ -167,14 +175,29 @@ it.each([
   ['QUORATE_ENDPOINT', 'QUORATE_ENDPOINTS', '--endpoints=a:1'],
   ['QUORATE_URL', 'QUORATE_ENDPOINTS', '--endpoints=a:1'],
   ['QUORATE_STORES', 'QUORATE_STORE', '--store=orders'],
+  ['QUORATE_TOKEN_PATH', 'QUORATE_TOKEN_FILE', '--token-file=a'],
   ['QUORATE_CA', 'QUORATE_CA_FILE', '--ca=ca.pem'],
 ])('rejects %s instead of %s, unless the command has %s', async (variable, meant, flag) => {
   vi.stubEnv(variable, 'value')
   const stderr = expect.stringContaining(`${variable} is set, but has no effect; set ${meant}, or pass`)
   expect(await parse('del a')).toEqual({ options: undefined, stderr })
+  vi.stubEnv(meant, '')
+  expect(await parse('del a')).toEqual({ options: undefined, stderr })
   expect((await parse(`del a ${flag}`)).stderr).toBe('')
   vi.stubEnv(variable, '')
   expect((await parse('del a')).stderr).toBe('')
+})
+
+it.each([
+  ...['KEY_PREFIX', 'TIMEOUT_MS', 'TIMEOUTS', 'STORE_ID', 'STORAGE', 'TOKEN_ID'].map((name) => [name, 'get a', {}]),
+  ...['NODE', 'DATADIR', 'LOGLEVEL', 'ENDPOINT'].map((name) => [name, 'dev', {}]),
+  ['TOKEN_PATH', 'get a', { QUORATE_TOKEN: 'secret' }],
+  ['URL', 'auth rescue --peer a:1 --peer-secret-file a', {}],
+  ['STORES', 'store list', { QUORATE_STORE: '' }],
+  ['STORES', 'backup list a', {}],
+])('QUORATE_%s does not stop %s, which has no use for it', async (name, line, others) => {
+  for (const variable of Object.entries({ [`QUORATE_${name}`]: 'value', ...others })) vi.stubEnv(...variable)
+  expect(await parse(line)).toEqual({ stderr: '', options: expect.anything() })
 })
 
 it.each(['backup list a', 'backup verify a', 'recover a', 'restore a --data-dir b --name n1 --copy'])(

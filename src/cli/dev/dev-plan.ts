@@ -2,6 +2,7 @@
 // node starts.
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { unknownIn } from '../../server/config/unknown-variables.ts'
 
 export interface DevOptions {
   readonly nodes: number
@@ -134,12 +135,15 @@ const tlsFlags = (port: number, certificates: DevCertificates | undefined): read
  * be set before a process starts. More arenas or a larger semi-space would use more memory
  * (src/cli/README.md#malloc), and more V8 helper threads would compete with the main thread
  * (src/cli/README.md#v8).
+ *
+ * Unknown variables are removed too. `serve` would reject some of them, but a developer's shell has those of the
+ * application.
  */
 export function childEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   // The user's options come last, so that they take precedence.
   const nodeOptions = [...V8_OPTIONS, env['NODE_OPTIONS'] ?? ''].join(' ').trim()
   const copy: NodeJS.ProcessEnv = { ...GLIBC_MEMORY, ...SMALL_PREALLOCATION, ...env, NODE_OPTIONS: nodeOptions }
-  for (const variable of PER_NODE_VARIABLES) delete copy[variable]
+  for (const variable of [...PER_NODE_VARIABLES, ...unknownIn(env)]) delete copy[variable]
   return copy
 }
 

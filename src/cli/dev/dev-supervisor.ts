@@ -6,7 +6,7 @@ import type { Writable } from 'node:stream'
 import { requestShutdown, spawnWithoutTerminal } from '../../platform/node-processes.ts'
 import { prefixLines } from './dev-output.ts'
 import type { DevNode } from './dev-plan.ts'
-import { EXIT_PERMANENT_FAILURE } from '../serve/serve-lifecycle.ts'
+import { EXIT_PERMANENT_FAILURE, EXIT_USAGE } from '../serve/serve-lifecycle.ts'
 
 export interface SupervisorOptions {
   /** The executable and its leading arguments. The node's arguments are appended. */
@@ -80,7 +80,7 @@ export class DevSupervisor {
     const end = (how: string, code?: number | null): void => {
       if (hasEnded) return
       hasEnded = true
-      this.#ended(node, how, code !== EXIT_PERMANENT_FAILURE)
+      this.#ended(node, how, code !== EXIT_PERMANENT_FAILURE && code !== EXIT_USAGE)
       if ((code ?? 0) !== 0 && !this.#isStopping) this.#options.onFailure?.(node.name)
     }
     child.once('error', (error) => end(`could not be started: ${error.message}`))

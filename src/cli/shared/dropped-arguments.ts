@@ -1,12 +1,12 @@
-// Rejects the parts of a command line that would be dropped: a flag that is taken for a value, a value that a repeated
-// flag replaces, a flag without effect, and a misspelt variable. Defaults and variables never count as flags.
+// Rejects the parts of a command line that would be dropped: a flag that is taken for a value, data or access that a
+// repeated flag replaces, a flag without effect, and a misspelt variable. Defaults and variables never count as flags.
 import type { EventEmitter } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import type { Command, Option } from 'commander'
 import { MAIN_STORE } from '../../api/stores.ts'
-import { NEVER_FATAL, SETTING_NAMES, settingOf } from '../../server/config/settings.ts'
+import { NEVER_FATAL } from '../../server/config/settings.ts'
 import { misspellingOf } from '../../server/config/unknown-variables.ts'
-import { ignoredArgument, removalError } from './ignored-arguments.ts'
+import { ignoredArgument, modeIgnoring, removalError } from './ignored-arguments.ts'
 
 /** Call it before `program` parses `argv`. */
 export function checkDroppedArguments(program: Command, argv: readonly string[]): void {
@@ -23,16 +23,34 @@ export function checkDroppedArguments(program: Command, argv: readonly string[])
   })
 }
 
+/** The variables that select the data or the access of a client. A name near any other is left to applications. */
+const CLIENT_VARIABLES = new Map([
+  ['--endpoints', 'QUORATE_ENDPOINTS'],
+  ['--store', 'QUORATE_STORE'],
+  ['--token-file', 'QUORATE_TOKEN_FILE'],
+  ['--ca', 'QUORATE_CA_FILE'],
+  ['--cert', 'QUORATE_CERT_FILE'],
+])
+
 /** With QUORATE_ENDPOINT instead of QUORATE_ENDPOINTS, a command would use the local cluster. */
 function variableError(command: Command): string | undefined {
-  // A script may well keep the name of a key in QUORATE_KEY.
-  for (const option of command.options.filter(({ long }) => long !== '--key')) {
-    const isUnset = (command.getOptionValueSource(option.attributeName()) ?? 'default') === 'default'
-    const misspelt = isUnset && option.envVar !== undefined ? misspellingOf(option.envVar, process.env) : undefined
-    if (misspelt !== undefined)
-      return `${misspelt} is set, but has no effect; set ${option.envVar}, or pass ${option.long}`
+  for (const option of command.options) {
+    const flag = option.long!
+    const variable = CLIENT_VARIABLES.get(flag)
+    if (variable === undefined || !needsVariable(command, option, variable)) continue
+    const misspelt = misspellingOf(variable, process.env)
+    if (misspelt !== undefined) return `${misspelt} is set, but has no effect; set ${variable}, or pass ${flag}`
   }
   return undefined
+}
+
+/** Whether the command would use the variable, and has no other source for its value. */
+function needsVariable(command: Command, option: Option, variable: string): boolean {
+  // `withVariable` does not bind an empty variable.
+  const isRead = option.envVar === variable || (process.env[variable] === '' && !option.hidden)
+  const isUnset = (command.getOptionValueSource(option.attributeName()) ?? 'default') === 'default'
+  const hasToken = option.long === '--token-file' && Boolean(process.env['QUORATE_TOKEN'])
+  return isRead && isUnset && !hasToken && modeIgnoring(command, command.opts(), option.long!) === undefined
 }
 
 /** The commands that read backups or data directories would use `main` instead of the store in QUORATE_STORE. */
@@ -58,8 +76,7 @@ function observe(command: Command, argv: readonly string[]): void {
       const before = previous.get(name)
       const [typed, value]: [string, unknown] = [`${option.long}=${String(text)}`, command.getOptionValue(name)]
       // The values are not shown, because they may be secrets.
-      const isExempt = command.name() === 'serve' && OVERRIDABLE.has(option.name())
-      if (before !== undefined && before.typed !== typed && !retains(value, before.value) && !isExempt)
+      if (before !== undefined && before.typed !== typed && !retains(value, before.value) && !isOverridable(command, option))
         command.error(`error: ${option.long} was given more than once, but takes only one value`)
       previous.set(name, { typed, value })
     })
@@ -67,11 +84,19 @@ function observe(command: Command, argv: readonly string[]): void {
   for (const subcommand of command.commands) observe(subcommand, argv)
 }
 
-/** Start scripts append a size or a timing to override their own default. The other settings select data or access. */
+/** The flags that select neither data nor access, apart from those that take a quantity. */
 const OVERRIDABLE: ReadonlySet<string> = new Set([
-  ...NEVER_FATAL,
-  ...SETTING_NAMES.filter((name) => ['size', 'milliseconds'].includes(settingOf(name).kind)),
+  ...['note', 'content-type', 'consistency', 'min-revision', 'limit', 'separator', 'owner', 'value'],
+  ...['reducers', 'attempts', 'tasks', 'encoding', 'local-dir', 'base-port', 'port', 'zones', 'zone', 'leader-zones'],
+  ...['log-level', 'log-format', 'upgrade', 'state-repair', 'when-lost', 'advertise'],
 ])
+
+/** Scripts and aliases append a flag to override their own default. */
+function isOverridable(command: Command, option: Option): boolean {
+  const name = option.name()
+  const isQuantity = /<(?:TIME|MS|SIZE|COUNT)>$/.test(option.flags) && name !== 'at'
+  return isQuantity || OVERRIDABLE.has(name) || (command.name() === 'serve' && NEVER_FATAL.has(name))
+}
 
 const retains = (value: unknown, earlier: unknown): boolean =>
   Array.isArray(value) && Array.isArray(earlier)

@@ -102,17 +102,20 @@ const MODES: readonly CommandMode[] = [
   },
 ]
 
+export const modeIgnoring = (command: Command, options: Values, flag: string): CommandMode | undefined =>
+  MODES.find(
+    ({ commands, ignores, isChosen }) =>
+      commands.includes(command.name()) && ignores.split(' ').includes(flag) && isChosen(options, command.args[0]),
+  )
+
 /** Returns an error for the first typed flag that has no effect. */
 export function ignoredArgument(command: Command, options: Values): string | undefined {
   const typed = command.options
     .filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli')
     .filter((option) => option.negate === (options[option.attributeName()] === false))
     .map(({ long }) => long!)
-  const modes = MODES.filter(({ commands }) => commands.includes(command.name()))
   return [...typed, ...(command.args.length > 1 ? ['COMMAND'] : [])].flatMap((flag) => {
-    const mode = modes.find(
-      ({ ignores, isChosen }) => ignores.split(' ').includes(flag) && isChosen(options, command.args[0]),
-    )
+    const mode = modeIgnoring(command, options, flag)
     return mode === undefined ? [] : [`${flag} has no effect ${mode.text}`]
   })[0]
 }

@@ -7,6 +7,7 @@ import { buildProgram } from '../../../src/cli/main.ts'
 import { loadConfig } from '../../../src/server/config/index.ts'
 import { SETTING_NAMES, settingOf, variableOf } from '../../../src/server/config/settings.ts'
 import { readSettings } from '../../../src/server/config/sources.ts'
+import { embeddedConfig } from '../../../src/server/embed/embed-options.ts'
 
 let home
 beforeEach(() => {
@@ -61,6 +62,17 @@ describe('a path', () => {
       const { problems } = readSettings({ flags: { 'data-dir': typed }, env: {} })
       expect(problems).toEqual([`--data-dir must be written in full (only a shell expands ~ and $), not "${typed}"`])
     }
+  })
+
+  it('may contain # after a space, except in a variable', () => {
+    const [made, missing] = [join(home, 'project #1'), join(home, 'project #2')]
+    mkdirSync(made)
+    for (const dataDir of [made, missing]) {
+      const { config, warnings } = embeddedConfig({ dataDir, settings: { 'audit-file': `${dataDir}.log` } })
+      expect([config.dataDir, config.auditFile, warnings]).toEqual([dataDir, `${dataDir}.log`, []])
+    }
+    expect(read({}, { QUORATE_DATA_DIR: made }).warnings).toEqual([expect.stringContaining('is taken literally')])
+    expect(read({}, { QUORATE_DATA_DIR: missing }).problems).toEqual([expect.stringContaining('with a comment')])
   })
 
   it('is normalized in every CLI option that names a file or directory', () => {
