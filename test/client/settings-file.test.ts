@@ -174,13 +174,50 @@ test('the file of another prefix or store is reported and ignored', async () => 
   await expect(open(DEFAULTS, { client: orders, timeoutMs: 100 })).rejects.toThrow()
   await expect(open(DEFAULTS, { client: store.client(), timeoutMs: 100 })).rejects.toThrow()
   await expect(openInOutage(DEFAULTS, { prefix: 'other/' })).rejects.toThrow()
-  expect(problems.map((problem) => /prefix "app\/" of the store (\w+)$/.exec(problem)?.[1])).toEqual([
+  expect(problems.map((problem) => /prefix "app\/" of the store (\w+) at http/.exec(problem)?.[1])).toEqual([
     'orders',
     'orders',
     'main',
     'main',
     'main',
   ])
+})
+
+test('the file of another cluster is reported and ignored', async () => {
+  const { run, open, problems } = await start()
+  await run()
+  const endpoints = 'http://other:7700'
+  const transport = new FakeTransport({ [endpoints]: problemResponse('NO_LEADER', 503) })
+  await using client = new Client({ endpoints }, { transport })
+  await using settings = await open(DEFAULTS, { client, timeoutMs: 100, fallbackToDefaults: true })
+  expect(settings.values.checkout).toBe(true)
+  expect(problems[0]).toMatch(/^ignoring the settings file .* of the store main at http:/)
+})
+
+test('a file is recognized by an endpoint of any of its writers, or by the ID of its store', async () => {
+  const path = newPath()
+  const fileOf = (urls, identity) => {
+    const context = { store: { identity }, endpoints: { all: urls.map((url) => ({ url })) } }
+    return new SettingsFile({ context, finishBeforeClosing: () => {} }, { report: () => {} }, path, 'app/')
+  }
+  const isUsed = async (...given) => (await fileOf(...given).read()) !== undefined
+  const [own, other] = ['1', '2'].map((id) => ({ name: 'main', id }))
+  const save = (urls) => {
+    const file = fileOf(urls)
+    file.save({ 'app/n': { revision: 1, text: '1' } }, own)
+    return file.written
+  }
+  await save(['http://a:1', 'http://b:1'])
+  expect(await isUsed(['http://c:1', 'https://b:1'])).toBe(true)
+  expect(await isUsed(['http://c:1'], own)).toBe(true)
+  expect(await isUsed(['http://a:1'], other)).toBe(true)
+  expect(await isUsed(['http://a:1'], { name: 'orders' })).toBe(false)
+  for (const identity of [undefined, other, { name: 'main' }])
+    expect(await isUsed(['http://c:1', 'http://a:2'], identity)).toBe(false)
+  await save(['http://c:1'])
+  expect([await isUsed(['http://a:1']), await isUsed(['http://c:1'])]).toEqual([true, true])
+  await save(Array.from({ length: 63 }, (_, at) => `http://pod${at}:1`))
+  expect([await isUsed(['http://a:1']), await isUsed(['http://c:1'])]).toEqual([false, true])
 })
 
 test('a file that cannot be replaced is reported once, and still used', async () => {
@@ -208,7 +245,7 @@ test('a link is kept, and a directory is not replaced', async () => {
 
 describe('a shared file', () => {
   const STORE = { name: 'main', id: '1' }
-  const core = { context: { store: {}, endpoints: { all: [] } }, finishBeforeClosing: () => {} }
+  const core = { context: { store: {}, endpoints: { all: [{ url: 'http://a:1' }] } }, finishBeforeClosing: () => {} }
   const writerOf = (path, report = expect.unreachable) => new SettingsFile(core, { report }, path, 'app/')
   const save = (file, revision, store = STORE) => {
     file.save({ 'app/n': { revision, text: String(revision) } }, store)

@@ -6,6 +6,8 @@ import { isObject } from '../../lib/objects.ts'
 import { jsonIn } from './setting-values.ts'
 
 const FORMAT = 1
+/** The file drops its oldest endpoints beyond this number, because addresses may change with every deployment. */
+const ENDPOINTS_MAX = 64
 
 /** By key: the text that was in effect at that revision of the store. It is absent if the key was. */
 export type SavedSettings = Readonly<Record<string, { readonly revision: number; readonly text?: string | undefined }>>
@@ -13,7 +15,7 @@ export type SavedSettings = Readonly<Record<string, { readonly revision: number;
 export interface SettingsContents {
   readonly prefix: string
   readonly store: StoreIdentity
-  /** The endpoints of the last writer. They identify the store for a client that no node has responded to. */
+  /** The endpoints of the writers, latest first. They identify the store for a client that no node has responded to. */
   readonly endpoints: readonly string[]
   readonly settings: SavedSettings
 }
@@ -34,7 +36,7 @@ export function decodeContents(text: string): SettingsContents | undefined {
   return fields as unknown as SettingsContents
 }
 
-/** Returns undefined if the file already has these revisions or later ones. A restored store has a new ID. */
+/** Returns undefined if the file already has these endpoints, and these revisions or later ones. A restored store has a new ID. */
 export function mergeContents(
   own: SettingsContents,
   found: SettingsContents | undefined,
@@ -43,5 +45,7 @@ export function mergeContents(
   const newer = Object.entries(own.settings).filter(
     ([key, { revision }]) => revision > (found.settings[key]?.revision ?? -1),
   )
-  return newer.length === 0 ? undefined : { ...own, settings: { ...found.settings, ...Object.fromEntries(newer) } }
+  const endpoints = [...new Set([...own.endpoints, ...found.endpoints])].slice(0, ENDPOINTS_MAX)
+  if (newer.length === 0 && endpoints.every((url) => found.endpoints.includes(url))) return undefined
+  return { ...own, endpoints, settings: { ...found.settings, ...Object.fromEntries(newer) } }
 }

@@ -1,15 +1,18 @@
-// Recognizes the store of a settings file by its endpoints, for a client that no node has responded to.
-import { MAIN_STORE, STORE_LIMITS } from '../../api/stores.ts'
+// Decides whether a settings file comes from the client's store. The file of another cluster, such as that of a test
+// environment, must not configure the application during an outage.
+import type { StoreIdentity } from '../../api/store-identity.ts'
+import type { SettingsContents } from './file-format.ts'
 
-/** A store's ports are those of `main` plus a multiple of 100. */
-export function mayBeSameStore(name: string, saved: readonly string[], own: readonly string[]): boolean {
-  const offsets = own.flatMap((url) => saved.map((other) => portOffset(new URL(other), new URL(url))))
-  return (
-    offsets.includes(0) ||
-    (name === MAIN_STORE && !offsets.some((offset) => offset > 0 && offset % STORE_LIMITS.offsetStep === 0))
-  )
+/** `own` is undefined until a node has responded. A restored store has a new ID, and is recognized by its endpoints. */
+export function isSameStore(
+  saved: SettingsContents,
+  own: StoreIdentity | undefined,
+  endpoints: readonly string[],
+): boolean {
+  if (own !== undefined && own.name !== saved.store.name) return false
+  if (own?.id !== undefined && own.id === saved.store.id) return true
+  return endpoints.some((url) => saved.endpoints.some((other) => addressOf(other) === addressOf(url)))
 }
 
-const portOf = ({ port, protocol }: URL): number => Number(port || (protocol === 'https:' ? 443 : 80))
-const portOffset = (from: URL, to: URL): number =>
-  from.hostname === to.hostname && from.pathname === to.pathname ? portOf(to) - portOf(from) : NaN
+/** Omits the scheme, because a cluster may have enabled TLS since. */
+const addressOf = (url: string): string => url.replace(/^https?:/, '')

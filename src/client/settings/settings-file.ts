@@ -12,7 +12,7 @@ import {
   type SavedSettings,
   type SettingsContents,
 } from './file-format.ts'
-import { mayBeSameStore } from './same-store.ts'
+import { isSameStore } from './same-store.ts'
 import { readSharedFile, updateSharedFile } from './shared-file.ts'
 
 /** The interval between attempts after an error, such as a full disk. */
@@ -42,9 +42,9 @@ export class SettingsFile {
 
   /** Returns undefined if the file is missing or unusable. */
   read(): Promise<SettingsContents | undefined> {
-    const storeName = this.#core.context.store.identity?.name
+    const store = this.#core.context.store.identity
     return readSharedFile(this.#path)
-      .then((text) => this.#ownContents(text, storeName))
+      .then((text) => this.#ownContents(text, store))
       .catch((error: unknown) => this.#report('ignoring', error))
   }
 
@@ -67,7 +67,7 @@ export class SettingsFile {
     clearTimeout(this.#retry)
     try {
       await updateSharedFile(this.#path, (text) => {
-        const merged = mergeContents(own, this.#ownContents(text, own.store.name))
+        const merged = mergeContents(own, this.#ownContents(text, own.store))
         return merged && encodeContents(merged)
       })
       this.#reported.clear()
@@ -81,15 +81,14 @@ export class SettingsFile {
   }
 
   /** Returns undefined if the file may be replaced, because it is missing, damaged or for other settings. */
-  #ownContents(text: string | undefined, storeName: string | undefined): SettingsContents | undefined {
+  #ownContents(text: string | undefined, own: StoreIdentity | undefined): SettingsContents | undefined {
     if (text === undefined) return undefined
     const contents = decodeContents(text)
     if (contents === undefined) return this.#report('ignoring', 'it is damaged, or has another format')
     const { prefix, store, endpoints } = contents
-    const isOwnStore =
-      storeName === undefined ? mayBeSameStore(store.name, endpoints, this.#endpoints) : store.name === storeName
-    if (prefix === this.#prefix && isOwnStore) return contents
-    return this.#report('ignoring', `it belongs to the prefix ${JSON.stringify(prefix)} of the store ${store.name}`)
+    if (prefix === this.#prefix && isSameStore(contents, own, this.#endpoints)) return contents
+    const owner = `the prefix ${JSON.stringify(prefix)} of the store ${store.name} at ${endpoints[0]}`
+    return this.#report('ignoring', `it belongs to ${owner}`)
   }
 
   #report(what: 'ignoring' | 'cannot write', cause: unknown): undefined {
