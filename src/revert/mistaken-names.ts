@@ -1,6 +1,5 @@
 // Rejects the names in a diff or a revert that are evidently mistakes. A name that merely matches nothing is accepted,
 // because an application may always exclude a prefix that happens to be empty today.
-import type { KeyRange } from '../api/commands.ts'
 import { QuorateError } from '../api/errors.ts'
 import { intendedPrefix, quotedKey } from '../api/intended-prefix.ts'
 import { isInRange, rangesOverlap, singleKeyOf } from '../api/ranges.ts'
@@ -20,7 +19,8 @@ export async function checkNames(
   const excludedPrefixes = except.filter((one) => singleKeyOf(one) === undefined)
   for (const named of [range, ...except]) {
     const key = singleKeyOf(named)
-    if (key === undefined) continue
+    // A final slash is deliberate here, because the request could have named a prefix instead.
+    if (key === undefined || key.endsWith('/')) continue
     const prefix = await node.briefly((reader) => intendedPrefix(reader, key, from)).catch(unlessDenied)
     // `['mail', 'mail/']` correctly excludes a group of settings, whichever keys hold it.
     if (prefix === undefined || excludedPrefixes.some((one) => isInRange(one, prefix))) continue

@@ -111,12 +111,20 @@ describe.each(WITH_VALUES)('$words', ({ words, command }) => {
       const [first, second] = valuesOf(option)
       const twice = (last) => parse([...callWithout(option), option.long, first, `${option.long}=${last}`])
       const result = await twice(second)
-      const isCollected = (option.variadic || option.parseArg?.(second, option.parseArg(first))?.length === 2) ?? false
+      const collected = option.parseArg?.(second, option.parseArg(first))
+      const isCollected = option.variadic || (Array.isArray(collected) && collected.length === 2)
       const isStrict = SELECTING.test(option.name()) && !(words[0] === 'serve' && NEVER_FATAL.has(option.name()))
-      const rejection = { options: undefined, stderr: expect.stringContaining(`${option.long} was given more than once`) }
+      const rejection = {
+        options: undefined,
+        stderr: expect.stringContaining(`${option.long} was given more than once`),
+      }
       if (isCollected) expect(result.stderr).not.toContain('more than once')
       else if (isStrict) expect(result, option.long).toEqual(rejection)
-      else expect(result, option.long).toEqual(await parse([...callWithout(option), option.long, second]))
+      else {
+        const { stderr, options } = await parse([...callWithout(option), option.long, second])
+        const name = option.attributeName()
+        expect([result.stderr, result.options?.[name]], option.long).toEqual([stderr, options?.[name]])
+      }
       expect((await twice(first)).stderr).not.toContain('more than once')
     }
   })

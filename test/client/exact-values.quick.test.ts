@@ -84,7 +84,12 @@ it('settings freeze their own values, but no object of the application', async (
 const SCHEMA_READS = [
   (schema) => client.getJson('k', { schema }),
   (schema) => client.transaction((tx) => tx.getJson('k', { schema })),
-  (schema) => client.txn().then(op.getJson('k', { schema })).commit().then(({ results }) => results[0]),
+  (schema) =>
+    client
+      .txn()
+      .then(op.getJson('k', { schema }))
+      .commit()
+      .then(({ results }) => results[0]),
   async (schema) => (await client.page({ prefix: 'k' })).entries[0].json({ schema }),
   async (schema) => (await client.election('e').leader()).json({ schema }),
 ]

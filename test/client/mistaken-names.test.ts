@@ -30,7 +30,8 @@ const PREFIXES = [
 const KEYS = ['shop/both', 'shop/was', 'shop/order', 'shop/never']
 
 it('a prefix is rejected in place of a key', async () => {
-  for (const [key, prefix] of [...PREFIXES, ['shop/orders/', 'shop/orders/']]) {
+  await expect(client.purge('shop/orders/')).rejects.toMatchObject(rejection('each key under "shop/orders/"'))
+  for (const [key, prefix] of PREFIXES) {
     await expect(client.purge(key)).rejects.toMatchObject(rejection(`each key under "${prefix}"`))
     await expect(client.revert({ key }, { to })).rejects.toMatchObject(rejection(`the prefix "${prefix}"`))
     await expect(client.diff({ key }, { since: to })).rejects.toMatchObject(rejection(`the prefix "${prefix}"`))

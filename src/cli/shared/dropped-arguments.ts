@@ -76,7 +76,12 @@ function observe(command: Command, argv: readonly string[]): void {
       const before = previous.get(name)
       const [typed, value]: [string, unknown] = [`${option.long}=${String(text)}`, command.getOptionValue(name)]
       // The values are not shown, because they may be secrets.
-      if (before !== undefined && before.typed !== typed && !retains(value, before.value) && !isOverridable(command, option))
+      if (
+        before !== undefined &&
+        before.typed !== typed &&
+        !retains(value, before.value) &&
+        !isOverridable(command, option)
+      )
         command.error(`error: ${option.long} was given more than once, but takes only one value`)
       previous.set(name, { typed, value })
     })

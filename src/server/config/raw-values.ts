@@ -27,7 +27,8 @@ export const pathOf = (raw: string): string => (isLiteral(raw) ? raw : normalize
 /** Detects what a shell would have removed or expanded. The result completes a sentence about the value's source. */
 export function unprocessedText(raw: string, isVariable: boolean): string | undefined {
   const path = normalizedPath(raw)
-  if (isVariable && COMMENT.test(path)) return 'must not end with a comment (in an env file, a comment needs its own line)'
+  if (isVariable && COMMENT.test(path))
+    return 'must not end with a comment (in an env file, a comment needs its own line)'
   return SHELL_SYNTAX.test(path) ? 'must be written in full (only a shell expands ~ and $)' : undefined
 }
 

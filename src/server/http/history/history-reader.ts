@@ -74,7 +74,10 @@ export class HistoryReader implements HistoryAccess {
   }
 
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysResult> {
-    return this.#read<ChangedKeysResult>((done) => this.#values.changedKeys(query, this.#historyOptions, done), documentBytes)
+    return this.#read<ChangedKeysResult>(
+      (done) => this.#values.changedKeys(query, this.#historyOptions, done),
+      documentBytes,
+    )
   }
 
   admitWrites(ranges: readonly KeyRange[]): Promise<void> {
