@@ -1,6 +1,7 @@
 // The cursor of a paginated diff or revert. It pins both revisions, so that all pages describe the same comparison.
 import type { KeyRange } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { isInRange } from '../../../api/ranges.ts'
 import { fromBase64url, keyFromBytes, keyToBytes, type KeyString } from '../../../lib/bytes.ts'
 import type { RevertProgress } from '../../../revert/revert.ts'
@@ -24,7 +25,7 @@ export function decodeCursor(text: string, range: KeyRange): DiffCursor {
   const [, from, to, next64, since, count] = CURSOR.exec(text) ?? []
   const bytes = next64 === undefined ? undefined : fromBase64url(next64)
   const next = bytes && keyFromBytes(bytes)
-  if (next === undefined || !isInRange(range, next) || Number(from) > Number(to))
+  if (next === undefined || next.length > WIRE_LIMITS.keyBytesMax + 1 || !isInRange(range, next) || Number(from) > Number(to))
     throw new QuorateError(
       'BAD_PARAMETER',
       'Invalid cursor: use the cursor of the previous response, with the same key or prefix.',

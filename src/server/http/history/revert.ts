@@ -1,6 +1,5 @@
 // POST /v1/revert: reverts the keys of a range to a point in time.
 import type { KeyRange } from '../../../api/commands.ts'
-import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../../api/ranges.ts'
 import { keyFromBytes } from '../../../lib/bytes.ts'
@@ -10,6 +9,7 @@ import { batchesOf, writeBatches } from '../../../revert/revert-writes.ts'
 import { nextStep, type RevertStep } from '../../../revert/revert.ts'
 import { documentBytes } from '../../budget/sizes.ts'
 import { endpoint } from '../endpoint.ts'
+import { invalidCursor } from '../parsing/cursor.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
 import * as param from '../parsing/parameters.ts'
 import { checkChangedRange } from '../parsing/range-parameters.ts'
@@ -66,6 +66,7 @@ async function revert(
   const target =
     cursor === undefined ? await resolvePointInTime(node, 'to', request.to, nowMs) : { revision: cursor.from }
   const now = await node.now()
+  if (cursor !== undefined && cursor.to > now.revision) throw invalidCursor()
   checkNotFuture(target, now)
   const scope = { range, except, from: target.revision, to: cursor?.to ?? now.revision }
   if (cursor === undefined) await checkNames(node, scope)
@@ -94,7 +95,8 @@ function requestOf(document: JsonObjectReader): RevertRequest {
   const to = document.text('to', 64)
   if (to === undefined)
     throw document.error('is required: specify the time or revision to revert to, such as "2h" or "r812"', 'to')
-  const cursor = document.text('cursor', 2 * WIRE_LIMITS.keyBytesMax)
+  const cursor = document.value('cursor')
+  if (cursor !== undefined && typeof cursor !== 'string') throw document.error('must be a string', 'cursor')
   const request = {
     range,
     to,
