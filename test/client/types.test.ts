@@ -1,5 +1,7 @@
 // Type tests for the client. The type checker verifies this file; it does nothing at run time.
 /* oxlint-disable promise/valid-params -- the builder of transactions says `then` */
+// The build compiles the package without these types.
+/// <reference lib="esnext.temporal" />
 import { expectTypeOf, test } from 'vitest'
 import {
   op,
@@ -41,7 +43,8 @@ const commit = (client: Client) =>
 test('history calls are typed', () => {
   expectTypeOf<ReturnType<Client['history']>>().toExtend<AsyncIterable<Change>>()
   expectTypeOf<Change['modifiedAt']>().toEqualTypeOf<Date | undefined>()
-  expectTypeOf<Moment>().toEqualTypeOf<Date | number | string>()
+  expectTypeOf<Date | Temporal.Instant | Temporal.ZonedDateTime | number | string>().toExtend<Moment>()
+  expectTypeOf<Temporal.PlainDateTime>().not.toExtend<Moment>()
   expectTypeOf<Client['revert']>().parameter(1).toHaveProperty('to')
 })
 

@@ -25,7 +25,12 @@ export function decodeCursor(text: string, range: KeyRange): DiffCursor {
   const [, from, to, next64, since, count] = CURSOR.exec(text) ?? []
   const bytes = next64 === undefined ? undefined : fromBase64url(next64)
   const next = bytes && keyFromBytes(bytes)
-  if (next === undefined || next.length > WIRE_LIMITS.keyBytesMax + 1 || !isInRange(range, next) || Number(from) > Number(to))
+  if (
+    next === undefined ||
+    next.length > WIRE_LIMITS.keyBytesMax + 1 ||
+    !isInRange(range, next) ||
+    Number(from) > Number(to)
+  )
     throw new QuorateError(
       'BAD_PARAMETER',
       'Invalid cursor: use the cursor of the previous response, with the same key or prefix.',
