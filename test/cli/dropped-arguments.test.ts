@@ -204,7 +204,7 @@ it.each([
   ['STORES', 'store list', { QUORATE_STORE: '' }],
   ['STORES', 'backup list a', {}],
 ])('QUORATE_%s does not stop %s, which has no use for it', async (name, line, others) => {
-  for (const variable of Object.entries({ [`QUORATE_${name}`]: 'value', ...others })) vi.stubEnv(...variable)
+  for (const variable of Object.entries({ [`QUORATE_${String(name)}`]: 'value', ...others })) vi.stubEnv(...variable)
   expect(await parse(line)).toEqual({ stderr: '', options: expect.anything() })
 })
 

@@ -81,6 +81,8 @@ it('settings freeze their own values, but no object of the application', async (
   expect([values, values.hosts[0], values.ports[0]].map(Object.isFrozen)).toEqual([true, true, true])
 })
 
+const cycle = (value) => Object.assign(value, { self: value })
+
 const SCHEMA_READS = [
   (schema) => client.getJson('k', { schema }),
   (schema) => client.transaction((tx) => tx.getJson('k', { schema })),
@@ -98,7 +100,6 @@ it('with a schema, only the integers that it returns are judged', async () => {
   const text = `{"id":-${BIG},"idText":"-${BIG}","name":"ada"}`
   await client.put('k', text)
   await client.election('e').campaign(text)
-  const cycle = (value) => Object.assign(value, { self: value })
   for (const read of SCHEMA_READS) {
     for (const convert of [({ name }) => cycle({ name }), ({ idText }) => [idText, BigInt(idText)]])
       expect(await read(schemaOf(convert))).toEqual(convert(JSON.parse(text)))
@@ -130,9 +131,8 @@ it('json() with a schema fails like getJson', async () => {
 it('json() never ignores a schema', async () => {
   await client.put('k', '1')
   const [entry, schema] = [await client.get('k'), schemaOf(String)]
-  const failure = (code) => expect.objectContaining({ code })
   for (const options of [schema, Object.assign(() => {}, schema), { shema: schema }, { schema: {} }])
-    expect(() => entry.json(options)).toThrow(failure('BAD_PARAMETER'))
+    expect(() => entry.json(options)).toThrow(expect.objectContaining({ code: 'BAD_PARAMETER' }))
   const asynchronous = { '~standard': { validate: () => Promise.reject(new Error('late')) } }
   expect(() => entry.json({ schema: asynchronous })).toThrow('synchronous schema')
   const { entries } = await client.page({ prefix: 'k', keysOnly: true })

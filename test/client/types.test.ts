@@ -24,7 +24,7 @@ test('calls have the expected result types', () => {
   expectTypeOf<Client['delete']>().returns.resolves.toEqualTypeOf<DeleteResult>()
   expectTypeOf<Client['put']>().parameter(0).toEqualTypeOf<string | Uint8Array>()
   expectTypeOf<GetResult>().toExtend<Entry>()
-  expectTypeOf((entry: Entry) => entry.json()).returns.toBeUnknown()
+  expectTypeOf<ReturnType<Entry['json']>>().toBeUnknown()
   type Numeric = StandardSchema & { '~standard': { types?: { output: number } } }
   expectTypeOf((entry: Entry, schema: Numeric) => entry.json({ schema })).returns.toBeNumber()
   expectTypeOf<ClientError['outcome']>().toEqualTypeOf<'not-applied' | 'unknown'>()

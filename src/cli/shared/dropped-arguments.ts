@@ -90,11 +90,13 @@ function observe(command: Command, argv: readonly string[]): void {
 }
 
 /** The flags that select neither data nor access, apart from those that take a quantity. */
-const OVERRIDABLE: ReadonlySet<string> = new Set([
-  ...['note', 'content-type', 'consistency', 'min-revision', 'limit', 'separator', 'owner', 'value'],
-  ...['reducers', 'attempts', 'tasks', 'encoding', 'local-dir', 'base-port', 'port', 'zones', 'zone', 'leader-zones'],
-  ...['log-level', 'log-format', 'upgrade', 'state-repair', 'when-lost', 'advertise'],
-])
+const OVERRIDABLE: ReadonlySet<string> = new Set(
+  [
+    'note content-type consistency min-revision limit separator owner value',
+    'reducers attempts tasks encoding local-dir base-port port zones zone leader-zones',
+    'log-level log-format upgrade state-repair when-lost advertise',
+  ].flatMap((names) => names.split(' ')),
+)
 
 /** Scripts and aliases append a flag to override their own default. */
 function isOverridable(command: Command, option: Option): boolean {

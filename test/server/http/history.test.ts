@@ -135,10 +135,10 @@ it('a diff of more than 1,000 keys requires pagination', async () => {
 })
 
 it('a revert rejects any cursor that is not its own', async () => {
-  const { ask } = await setUp()
-  const order = { prefix: '', to: 'r1', batches: true }
+  const { revert } = await changedStore()
+  const order = { prefix: '', all: true, to: 'r1', batches: true }
   for (const cursor of ['', '\ud800', `1.2.${'A'.repeat(20_000)}`, '1.999999.'])
-    expect((await ask('POST', '/v1/revert', { ...order, cursor })).json()).toMatchObject({ code: 'BAD_PARAMETER' })
+    expect(await revert({ ...order, cursor })).toMatchObject({ code: 'BAD_PARAMETER' })
 })
 
 it.each(['/v1/kv/config/color?at', '/v1/history?since', '/v1/history?until', '/v1/diff?since=r4&until'])(
