@@ -22,13 +22,13 @@ export async function intendedPrefix(node: KeyFinder, key: KeyString, since: num
     const page = await node.changedKeys({ range, after: since, includesUnchanged: true, limit: 1 })
     return page.keys.length > 0 || page.rest === undefined ? page : find(page.rest)
   }
-  const isWrittenAsPrefix = /[/:*]$/.test(key)
-  const prefix = isWrittenAsPrefix ? key.replace(/\*$/, '') : `${key}/`
-  if ((await find(rangeOfPrefix(prefix))).keys.length === 0) return undefined
   const { keys, compactRevision, deletionsFrom } = await find(rangeOfKey(key))
+  const isWrittenAsPrefix = /[/:*]$/.test(key)
   // If deletions have been forgotten, the key may have existed, and its values may still be in the files.
   const mayBeForgotten = !isWrittenAsPrefix && since < Math.min(compactRevision, deletionsFrom)
-  return keys.length > 0 || mayBeForgotten ? undefined : prefix
+  if (keys.length > 0 || mayBeForgotten) return undefined
+  const prefix = isWrittenAsPrefix ? key.replace(/\*$/, '') : `${key}/`
+  return (await find(rangeOfPrefix(prefix))).keys.length > 0 ? prefix : undefined
 }
 
 export const quotedKey = (key: KeyString): string => JSON.stringify(keyToBytes(key).toString())

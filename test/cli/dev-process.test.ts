@@ -46,6 +46,13 @@ it('runs a cluster that survives a kill, restarts the node, and exits with 0 lea
   expect(pids.filter(isAlive)).toEqual([])
 })
 
+it('starts despite the variables of an application, and names them', async () => {
+  const args = ['dev', '--nodes=1', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`]
+  running = quorate(args, { QUORATE_KEY_PREFIX: 'shop/', QUORATE_NODE: 'web1' })
+  await running.until(/Quorate is ready/)
+  expect(running.output()).toContain('ignoring variables that are not settings: QUORATE_KEY_PREFIX, QUORATE_NODE\n')
+})
+
 it('keeps only its own files out of Git, and says how to start afresh if some are missing', async (context) => {
   programFor(context, 'git')
   const args = ['dev', '--nodes=1', '--tls', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`]

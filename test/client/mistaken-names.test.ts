@@ -57,6 +57,19 @@ it('a compacted secret can be purged, even if keys exist below it', async () => 
   expect(await client.purge('shop/was/')).toMatchObject({ complete: true })
 })
 
+it('an account learns nothing about the keys that it may not read', async () => {
+  const admin = cluster.client({ token: (await client.auth.init()).token })
+  await admin.auth.change({
+    roles: { team: { grants: [{ key: 'shop/orders', allow: ['read'] }] } },
+    accounts: { team: { roles: ['team'] } },
+  })
+  const team = cluster.client({ token: (await admin.auth.createToken('team')).token })
+  await admin.auth.change({ mode: 'enforce' })
+  await expect(team.purge('shop/orders')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+  expect(await team.diff('shop/orders', { since: to })).toMatchObject({ keys: [] })
+  await expect(admin.purge('shop/orders')).rejects.toMatchObject(rejection('each key under'))
+})
+
 describe.each([{}, { batches: true }])('a revert with %j', (options) => {
   const revert = (except) => client.revert({ prefix: 'shop/' }, { to, except, ...options })
 

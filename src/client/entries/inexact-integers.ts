@@ -8,7 +8,7 @@ const LONG_INTEGER = /(?<![\w.])(?:\d{16,}|0x[\da-f]{14,}|[\d.]+e\+?\d{3,})(?![\
 
 export const ROUNDED_INTEGER = 'has an integer that a number cannot hold exactly; store it as a string'
 
-/** Whether `value`, which was parsed from all or a part of `text` and may have passed a schema, contains a rounded integer. */
+/** Whether `value`, which a parser or a schema made from all or a part of `text`, contains a rounded integer. */
 export function hasRoundedInteger(text: string, value: unknown): boolean {
   if (!MAY_BE_LONG.test(text)) return false
   // A setting may be a number in quotes. Within an object or an array, a string stays a string.

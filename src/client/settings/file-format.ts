@@ -36,7 +36,10 @@ export function decodeContents(text: string): SettingsContents | undefined {
   return fields as unknown as SettingsContents
 }
 
-/** Returns undefined if the file already has these endpoints, and these revisions or later ones. A restored store has a new ID. */
+/**
+ * Returns undefined if the file already has these endpoints, and these revisions or later ones. A restored store has a
+ * new ID.
+ */
 export function mergeContents(
   own: SettingsContents,
   found: SettingsContents | undefined,

@@ -19,7 +19,7 @@ import {
 } from './declarations.ts'
 
 /** Unions that later releases may extend. */
-const OPEN_UNIONS = new Set(['ClientErrorCode', 'Duration'])
+const OPEN_UNIONS = new Set(['ClientErrorCode', 'Duration', 'Moment'])
 /** Classes with private members that no entry point exports, so that a program cannot supply an instance. */
 const OPAQUE_CLASSES = new Set(['Prng'])
 /** Members that the manual did not show, and that the changelog lists as removed. */
