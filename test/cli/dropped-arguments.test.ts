@@ -197,14 +197,14 @@ it.each([
 })
 
 it.each([
-  ...['KEY_PREFIX', 'TIMEOUT_MS', 'TIMEOUTS', 'STORE_ID', 'STORAGE', 'TOKEN_ID'].map((name) => [name, 'get a', {}]),
-  ...['NODE', 'DATADIR', 'LOGLEVEL', 'ENDPOINT'].map((name) => [name, 'dev', {}]),
-  ['TOKEN_PATH', 'get a', { QUORATE_TOKEN: 'secret' }],
-  ['URL', 'auth rescue --peer a:1 --peer-secret-file a', {}],
-  ['STORES', 'store list', { QUORATE_STORE: '' }],
-  ['STORES', 'backup list a', {}],
-])('QUORATE_%s does not stop %s, which has no use for it', async (name, line, others) => {
-  for (const variable of Object.entries({ [`QUORATE_${String(name)}`]: 'value', ...others })) vi.stubEnv(...variable)
+  ...['KEY_PREFIX', 'TIMEOUT_MS', 'TIMEOUTS', 'STORE_ID', 'STORAGE', 'TOKEN_ID'].map((name) => [`${name}=a`, 'get a']),
+  ...['NODE', 'DATADIR', 'LOGLEVEL', 'ENDPOINT'].map((name) => [`${name}=a`, 'dev']),
+  ['TOKEN_PATH=a TOKEN=secret', 'get a'],
+  ['URL=a', 'auth rescue --peer a:1 --peer-secret-file a'],
+  ['STORES=a STORE=', 'store list'],
+  ['STORES=a', 'backup list a'],
+])('QUORATE_%s does not stop %s, which has no use for it', async (variables, line) => {
+  for (const variable of variables.split(' ')) vi.stubEnv(...`QUORATE_${variable}`.split('='))
   expect(await parse(line)).toEqual({ stderr: '', options: expect.anything() })
 })
 

@@ -13,7 +13,7 @@ export function hasRoundedInteger(text: string, value: unknown): boolean {
   if (!MAY_BE_LONG.test(text)) return false
   // A setting may be a number in quotes. Within an object or an array, a string stays a string.
   const numbers = (/^\s*[[{]/.test(text) ? text.replace(STRING, '""') : text).match(LONG_INTEGER) ?? []
-  const rounded = numbers.filter((digits) => !isExact(digits)).flatMap((digits) => [Number(digits), -Number(digits)])
+  const rounded = numbers.flatMap((digits) => (isExact(digits) ? [] : [Number(digits), -Number(digits)]))
   return rounded.length > 0 && containsAny(value, new Set(rounded.flatMap(formsOf)))
 }
 
