@@ -278,13 +278,13 @@ it.each([
   const options = { ...LEVELDB_DEFAULTS, maxFileSize: MiB / 4, writeBufferSize: MiB, compression: false }
   const engine = await openDatabase(`${fixture.directory}/records`, 'new', options)
   onTestFinished(() => engine.close())
-  for (let revision = 1; revision <= 20; revision++) {
+  for (let revision = 1; revision <= 40; revision++) {
     const batch = engine.batch()
-    batch.put(recordKey({ revision, sub: 0 }), Buffer.alloc(MiB))
+    batch.put(recordKey({ revision, sub: 0 }), Buffer.alloc(MiB / 2))
     await batch.write()
     await engine.flushMemtable()
   }
   vi.spyOn(nodeFileSystem, 'freeBytes').mockResolvedValue(freeMiB * MiB)
   const { bytes } = await engine.compactSlice(recordsAfter(0), { wantedBytes: wantedMiB * MiB, onProgress: () => {} })
-  expect(Math.round(bytes / MiB)).toBe(expectedMiB)
+  expect(bytes / MiB).toBeCloseTo(expectedMiB, 1)
 })
