@@ -78,7 +78,7 @@ describe('JSON in transactions', () => {
     const client = cluster.client()
     const result = await client.transaction(async (tx) => {
       const before = await tx.getJson<number>('a')
-      if (before === undefined) await client.putJson('a', 80)
+      if (before === undefined) await cluster.client().putJson('a', 80)
       tx.putJson('b', { port: before ?? 0 })
       return tx.getJson('b', { schema: port })
     })

@@ -123,13 +123,11 @@ const MISTAKES = {
   LATE_WRITE: [(tx) => tx.put('k', 'x'), (tx) => tx.putJson('k', 1), (tx) => tx.delete('k')].map(
     (write) => async () => write(await client.transaction((tx) => tx)),
   ),
-  PENDING_READ: [(tx) => tx.get('n'), (tx) => tx.getJson('n'), () => client.get('n'), () => client.page()].flatMap(
-    (read) => [
-      () => client.transaction((tx) => (tx.put('k', 'debit'), void read(tx).then(() => tx.put('n', 'credit')))),
-      () => client.transaction(async (tx) => void read(tx).then(() => tx.put('n', 'the only write'))),
-      () => client.transaction(async (tx) => (await tx.get('n'), tx.put('k', 'debit'), void tx.getJson('n'))),
-    ],
-  ),
+  PENDING_READ: [(tx) => tx.get('n'), (tx) => tx.getJson('n')].flatMap((read) => [
+    () => client.transaction((tx) => (tx.put('k', 'debit'), void read(tx).then(() => tx.put('n', 'credit')))),
+    () => client.transaction(async (tx) => void read(tx).then(() => tx.put('n', 'the only write'))),
+    () => client.transaction(async (tx) => (await tx.get('n'), tx.put('k', 'debit'), void tx.getJson('n'))),
+  ]),
   UNDEFINED_BOUND: [
     { from: 'a', to: undefined },
     { from: undefined, to: 'z' },
@@ -146,10 +144,7 @@ const MISTAKES = {
   LOSSY_JSON: LOSSY.flatMap((value) => JSON_WRITES.map((write) => () => write(value))),
   DROPPED_TTL: [
     () => client.transaction(async (tx) => tx.putJson('expiring', (await tx.getJson('expiring')) + 1)),
-    ...[(tx) => tx.get('expiring'), () => client.get('expiring'), () => client.page()].flatMap((read) => [
-      () => client.transaction(async (tx) => (await read(tx), tx.put('expiring', '2', { ttlMs: undefined }))),
-      () => client.transaction(async (tx) => (await read(tx), client.put('expiring', '2'))),
-    ]),
+    () => client.transaction(async (tx) => (await tx.get('expiring'), tx.put('expiring', '2', { ttlMs: undefined }))),
     ...[(tx) => tx.put('expiring', '2', { ttlMs: 1_000 }), (tx) => tx.add('expiring')].map(
       (keep) => () => client.transaction(async (tx) => (await tx.get('expiring'), keep(tx), tx.put('expiring', '3'))),
     ),

@@ -1,6 +1,7 @@
-// A transaction loses no update if its function reads or writes through the client instead of `tx`.
-import { beforeEach, describe, expect, it } from 'vitest'
-import { op, when } from '../../src/client/index.ts'
+// Calls of the client in a transaction's function are not part of the transaction, but a key that is read through the
+// client and written through `tx` loses no update. transaction-own-writes.test.ts tests the other guard.
+import { beforeEach, expect, it } from 'vitest'
+import { op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 
 let cluster
@@ -53,12 +54,6 @@ const READS = {
 const WRITES = {
   'tx.putJson': (tx, value) => tx.putJson('n/k', value),
   'tx.get and tx.putJson': async (tx, value) => (await tx.get('n/k'), tx.putJson('n/k', value)),
-  putJson: (_, value) => client.putJson('n/k', value),
-  'putJson with ifExists': (_, value) => client.putJson('n/k', value, { ifExists: true }),
-  'a nested transaction': (_, value) =>
-    client.transaction(async (tx) => (await tx.get('n/k'), tx.putJson('n/k', value)), { attempts: 2 }),
-  'putJson in a nested transaction': (_, value) => client.transaction(() => client.putJson('n/k', value)),
-  'op.putJson': (_, value) => inTxn(op.putJson('n/k', value)),
 }
 /** What another client does between the read and the write, and the number before and after that. */
 const CHANGES = [
@@ -68,27 +63,23 @@ const CHANGES = [
 ]
 const set = (value) => (value === undefined ? rival.delete('n/k') : rival.putJson('n/k', value))
 
-it.each(Object.entries(READS))('an increment after %s builds on a concurrent change, or fails', async (_, read) => {
+it.each(Object.entries(READS))('an increment after %s builds on a concurrent change', async (_, read) => {
   await rival.put('n/a', '0')
   for (const [name, write] of Object.entries(WRITES))
     for (const [before, after] of CHANGES) {
       await set(before)
       let runs = 0
-      const error = await client
-        .transaction(async (tx) => {
-          const value = await read(tx)
-          if (++runs === 1) await set(after)
-          await write(tx, (value ?? 0) + 1)
-        })
-        .catch((error) => error)
-      const subject = `${name}, from ${before} to ${after}`
-      expect(error?.outcome, subject).toBe(name.startsWith('tx.') ? undefined : 'not-applied')
-      expect(await rival.getJson('n/k'), subject).toBe(error === undefined ? (after ?? 0) + 1 : after)
+      await client.transaction(async (tx) => {
+        const value = await read(tx)
+        if (++runs === 1) await set(after)
+        await write(tx, (value ?? 0) + 1)
+      })
+      expect(await rival.getJson('n/k'), `${name}, from ${before} to ${after}`).toBe((after ?? 0) + 1)
     }
 })
 
 it.each(Object.entries(READS))('without a concurrent change, the function runs once after %s', async (_, read) => {
-  for (const name of ['tx.putJson', 'putJson', 'putJson with ifExists']) {
+  for (const name of Object.keys(WRITES)) {
     await set(1)
     let runs = 0
     await client.transaction(async (tx) => (runs++, WRITES[name](tx, (await read(tx)) + 1)))
@@ -134,70 +125,70 @@ async function next(tx) {
   return number
 }
 
+const takeNumber = () => client.transaction(next)
+
 it('concurrent functions can each take a number in a nested transaction', async () => {
-  await Promise.all(
-    [1, 2, 3].map(() => client.transaction(async (tx) => tx.put(`id/${await client.transaction(next)}`, ''))),
-  )
+  await Promise.all([1, 2, 3].map(() => client.transaction(async (tx) => tx.put(`id/${await takeNumber()}`, ''))))
   expect([await client.getJson('next'), await client.count('id/')]).toEqual([3, 3])
 })
 
-const takeNumber = () => client.transaction(next)
-
-describe('a nested update', () => {
-  it.each([
-    ['directly', takeNumber],
-    ['two levels down', () => client.transaction(takeNumber)],
-    ['with add', () => client.transaction(async (tx) => [(await tx.getJson('next')) + 1, tx.add('next')][0])],
-  ])('counts as a read of its result, %s', async (_, take) => {
-    await rival.put('next', '0')
-    let runs = 0
-    await client.transaction(async (tx) => {
-      const number = await take()
-      if (++runs === 1) await rival.add('next', 100)
-      tx.putJson('next', 2 * number)
+it('a nested transaction is retried without the outer one, and is not bound by its reads', async () => {
+  let [outerRuns, innerRuns] = [0, 0]
+  await client.transaction(async (tx) => {
+    outerRuns++
+    await client.get('next')
+    await client.transaction(async (inner) => {
+      await next(inner)
+      if (++innerRuns === 1) await rival.add('next', 100)
     })
-    expect([runs, await client.getJson('next')]).toEqual([2, 204])
+    tx.put('done', '')
   })
+  expect([outerRuns, innerRuns, await client.getJson('next')]).toEqual([1, 2, 101])
+})
 
-  it.each([
-    ['get', () => client.get('next')],
-    ['count', () => client.count('ne')],
-  ])('can be repeated after a %s of its key', async (_, read) => {
-    const body = async (tx) => {
-      await read()
-      await Promise.all([takeNumber(), takeNumber()])
-      await rival.add('next', 100)
-      tx.putJson('next', 2 * (await takeNumber()))
-    }
-    await client.transaction(body, { attempts: 1 })
-    expect(await client.getJson('next')).toBe(206)
-  })
-
-  it('fails at its first conflict if the outer read is outdated, and is retried after any other', async () => {
-    for (const [changed, expected] of [
-      ['next', [1, 'PRECONDITION_FAILED']],
-      ['other', [2, undefined]],
-    ]) {
-      let runs = 0
-      const inner = async (tx) => {
-        await Promise.all([next(tx), tx.get('other')])
-        if (++runs === 1) await rival.add(changed)
-      }
-      const outer = async () => (await client.get('next'), client.transaction(inner))
-      const error = await client.transaction(outer).catch((error) => error)
-      expect([runs, error?.code]).toEqual(expected)
-    }
-  })
-
-  it('does not hide a concurrent change if it only adds', async () => {
-    const body = async (tx) => {
-      await client.get('next')
-      await rival.add('next')
-      await client.transaction((inner) => inner.add('next'))
-      tx.put('next', '0')
-    }
+it('the first of several reads counts, whether it is of the key or of a range', async () => {
+  const [get, count] = [() => client.get('n/k'), () => client.count('n/')]
+  for (const [first, second] of [
+    [get, get],
+    [get, count],
+    [count, get],
+    [count, count],
+  ]) {
+    await set(1)
+    const body = async (tx) => (await first(), await set(2), await second(), tx.put('n/k', ''))
     await expect(client.transaction(body, { attempts: 1 })).rejects.toMatchObject({ code: 'CONFLICT' })
+  }
+})
+
+it('a deletion is noticed if the key was counted before it was read', async () => {
+  await set(1)
+  const body = async (tx) => (await client.count('n/'), await client.get('n/k'), await set(), tx.put('n/k', ''))
+  await expect(client.transaction(body, { attempts: 1 })).rejects.toMatchObject({ code: 'CONFLICT' })
+})
+
+it('a key that is read both ways counts once toward the limit on reads', async () => {
+  const keys = Array.from({ length: 128 }, (_, at) => `many/${at}`)
+  await rival.put(keys[0], 'old')
+  await client.transaction(async (tx) => {
+    await Promise.all([client.getMany(keys), ...keys.map((key) => tx.get(key))])
+    for (const key of keys) tx.put(key, 'new')
   })
+  expect(await client.count('many/')).toBe(128)
+})
+
+it("the reads of another client, and of another task, are not the function's", async () => {
+  const [hasStarted, hasRead] = [Promise.withResolvers(), Promise.withResolvers()]
+  const body = async (tx) => {
+    hasStarted.resolve()
+    await Promise.all([hasRead.promise, rival.get('n/k')])
+    await set(2)
+    tx.putJson('n/k', 3)
+  }
+  const transaction = client.transaction(body, { attempts: 1 })
+  await hasStarted.promise
+  hasRead.resolve(await client.get('n/k'))
+  await transaction
+  expect(await client.getJson('n/k')).toBe(3)
 })
 
 it('a value from the history can be written back', async () => {
@@ -212,83 +203,13 @@ it('a value from the history can be written back', async () => {
   expect(await client.getJson('n/k')).toBe(1)
 })
 
-const afterRead = (write) => client.transaction(async (tx) => (await tx.get('n/k'), write()))
-
-describe('a write of the client', () => {
-  it.each([() => client.put('n/k', '3'), () => client.delete('n/k')])(
-    'keeps a concurrent change: %s',
-    async (write) => {
-      const expected = { code: 'PRECONDITION_FAILED', message: expect.stringContaining('write it through tx') }
-      await expect(afterRead(async () => (await set(2), write()))).rejects.toMatchObject(expected)
-      await expect(afterRead(async () => (await write(), await set(2), write()))).rejects.toMatchObject(expected)
-      await afterRead(async () => (await write(), await write(), client.put('n/k', '4')))
-      expect(await client.getJson('n/k')).toBe(4)
-    },
-  )
-
-  it('is rejected if no condition protects it', async () => {
-    for (const write of [
-      () => client.deleteRange({ prefix: 'n/' }),
-      () => client.txn().if(when('other').isAbsent).else(op.delete('n/k')).commit(),
-      () => client.txn().if(when('n/k').createRevision('=', 1)).then(op.put('n/k', '')).commit(),
-      () => client.txn().if(when('n/k').exists).then(op.put('n/k', '')).commit(),
-      () => client.txn().if(when('n/k').isAbsent).else(op.put('n/k', '')).commit(),
-      () => client.txn().if(when('n/k').lease('=', undefined)).then(op.put('n/k', '')).commit(),
-      () => client.txn().if(when('other').isAbsent).then(op.put('n/k', '')).commit(),
-      () => client.put('n/k', '', { ifExists: true }),
-      async () => (await client.count('m/'), client.put('m/1', '')),
-    ])
-      await expect(afterRead(write)).rejects.toMatchObject({ details: { misuse: 'BYPASSED_TRANSACTION' } })
-  })
-
-  it('is unchanged if it has its own condition, is an op.add, or has other keys', async () => {
-    const lost = { fence: { name: 'lock', token: 1 } }
-    await expect(afterRead(() => client.put('n/k', '', lost))).rejects.toThrow('lock')
-    await afterRead(async () => {
-      const { revision } = await set(1)
-      await client.delete('n/k', { ifRevision: revision })
-      await client.put('n/k', '1', { ifAbsent: true })
-      await client
-        .txn()
-        .if(when('n/k').value('=', '1'))
-        .then(client.txn().then(op.put('n/k', '7')).nested())
-        .commit()
-      await Promise.all([client.put('other', ''), client.deleteRange({ prefix: 'o' }), inTxn(op.add('n/k', 1))])
-    })
-    expect(await client.getJson('n/k')).toBe(8)
-  })
-
-  it('can follow a txn that has compared and written its key', async () => {
-    const ifMissing = when('n/k').createRevision('=', 0)
-    await afterRead(async () => {
-      await client.txn().if(ifMissing).then(op.put('n/k', '1'), op.put('unread', '')).commit()
-      await client.put('n/k', '2')
-      await client.txn().if(when('n/k').value('=', '2')).then(op.delete('n/k')).commit()
-      await rival.put('unread', '')
-      await Promise.all([client.put('n/k', '3'), client.put('unread', '')])
-    })
-    expect(await client.getJson('n/k')).toBe(3)
-  })
-
-  it('is unchanged if another task makes it, or the function has returned', async () => {
-    const [hasRead, mayReturn, hasReturned] = [
-      Promise.withResolvers(),
-      Promise.withResolvers(),
-      Promise.withResolvers(),
-    ]
-    const overwrite = async () => (await set(1), client.put('n/k', '2'))
-    let late
-    const transaction = afterRead(() => {
-      late = hasReturned.promise.then(overwrite)
-      hasRead.resolve()
-      return mayReturn.promise
-    })
-    await hasRead.promise
-    await expect(overwrite()).resolves.toBeDefined()
-    mayReturn.resolve()
-    await transaction
-    await client.transaction(() => (hasReturned.resolve(), late))
-  })
+it('a write through the client has no condition, and may remove a TTL, whatever the function has read', async () => {
+  for (const read of Object.values(READS)) {
+    await rival.putJson('n/k', 1, { ttlMs: 60_000 })
+    await client.transaction(async (tx) => (await read(tx), await rival.add('n/k'), client.putJson('n/k', 7)))
+    const entry = await client.get('n/k')
+    expect([entry.json(), entry.lease]).toEqual([7, undefined])
+  }
 })
 
 it('a transaction commits after a read that has failed', async () => {

@@ -1,5 +1,6 @@
 // Every pair of methods that write a key is applied in the order of the calls, although the first is not awaited.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { KeyvQuorate } from '../../src/client/adapters/keyv.ts'
 import { quorateDriver } from '../../src/client/adapters/unstorage.ts'
 import { op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
@@ -22,6 +23,9 @@ const WRITES = {
   transaction: ({ client }, text) => client.transaction((tx) => tx.put(KEY, text)),
   settings: ({ settings }, text) => settings.set({ n: Number(text) }),
   unstorage: ({ client }, text) => quorateDriver({ client, prefix: '' }).setItem(KEY, text),
+  'unstorage clear': ({ client }) => quorateDriver({ client, prefix: KEY }).clear(),
+  'Keyv set': ({ client }, text) => new KeyvQuorate(client, { prefix: '' }).set(KEY, text),
+  'Keyv delete': ({ client }) => new KeyvQuorate(client, { prefix: '' }).delete(KEY),
   delete: ({ client }) => client.delete(KEY),
   deleteRange: ({ client }) => client.deleteRange({ prefix: KEY }),
 }

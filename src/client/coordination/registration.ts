@@ -16,6 +16,8 @@ import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { warn } from '../errors/warning.ts'
 import { revokeLease } from '../keys/writes.ts'
+import { logWrite } from '../sessions/attempt-log.ts'
+import { rangeOfKey } from '../../api/ranges.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 import { checkSurplus } from '../options/surplus-check.ts'
@@ -107,6 +109,12 @@ export class KeptRegistration implements UpdatableRegistration {
     this.#ended = this.#run(supervisor.run(() => this.#attempt(), this.#policy))
     core.finishBeforeClosing(this.#ended)
     core.drain.track(this.#ended, { kind: 'background', object: supervisor })
+    void this.#logged(supervisor.ready)
+  }
+
+  /** The requests run outside of the caller's async context, so a calling transaction would not notice them. */
+  #logged(writing: Promise<void>): Promise<void> {
+    return logWrite(this.#core, writing, () => [rangeOfKey(this.#put.key)])
   }
 
   get ready(): Promise<void> {
@@ -123,9 +131,9 @@ export class KeptRegistration implements UpdatableRegistration {
     this.#put = { ...this.#put, value: ownCopy(valueBytes(value)) }
     const update = ++this.#updates
     while (this.#storedUpdates < update) {
-      await this.#write().catch((error: unknown) => {
+      await this.#logged(this.#write()).catch((error: unknown) => {
         if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
-        return this.#write()
+        return this.#logged(this.#write())
       })
       if (this.#key === 'replaced' && this.#storedUpdates < update) {
         const message = `update failed: ${this.#subject} ${REPLACED}`
@@ -136,7 +144,7 @@ export class KeptRegistration implements UpdatableRegistration {
 
   async close(): Promise<void> {
     this.#supervisor.close()
-    await this.#ended
+    await this.#logged(this.#ended)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

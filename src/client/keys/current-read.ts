@@ -3,17 +3,17 @@ import type { KeyRange } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
 import { isStaleRead } from '../options/option-checks.ts'
 import type { GetOptions } from '../options/options.ts'
-import { callingAttempt, type AttemptReads } from './attempt-reads.ts'
+import { callingLogs, logRead, type ReadLogger } from '../sessions/attempt-log.ts'
 
 interface CurrentRead<Options, T> {
   readonly name: string
   readonly keys: readonly KeyRange[]
   readonly send: (options: Options) => Promise<T>
-  readonly record: (attempt: AttemptReads, result: T) => void
+  readonly record: (logger: ReadLogger, result: T) => void
 }
 
 /** Whether `readCurrent` would only send the read. */
-export const isPlainRead = (core: ClientCore): boolean => core.watches.isEmpty && callingAttempt(core) === undefined
+export const isPlainRead = (core: ClientCore): boolean => core.watches.isEmpty && callingLogs(core) === undefined
 
 /** Sends the read once the client's watches of its keys have started, and reports it to a calling transaction. */
 export function readCurrent<Options extends GetOptions, T>(
@@ -22,8 +22,8 @@ export function readCurrent<Options extends GetOptions, T>(
   { name, keys, send, record }: CurrentRead<Options, T>,
 ): Promise<T> {
   if (options.revision !== undefined) return send(options)
+  const logger = logRead(core)
   // A stale read must work without a leader, which a watch needs. It can miss changes in any case.
   const reading = isStaleRead(options) ? send(options) : core.watches.after(name, keys, options, send)
-  const attempt = callingAttempt(core)
-  return attempt?.track(reading, (result) => record(attempt, result)) ?? reading
+  return logger === undefined ? reading : reading.then((result) => (record(logger, result), result))
 }

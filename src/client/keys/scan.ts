@@ -8,7 +8,7 @@ import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
 import { entryOfJson } from '../entries/json.ts'
 import { keyString } from '../entries/keys.ts'
-import { callingAttempt } from './attempt-reads.ts'
+import { logRead } from '../sessions/attempt-log.ts'
 import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { ScanOptions } from '../options/options.ts'
@@ -50,7 +50,7 @@ export class Scan implements AsyncIterable<Entry> {
   }
 
   async *#read(supervisor: Supervisor): AsyncGenerator<Entry, void> {
-    const attempt = this.#options.revision === undefined ? callingAttempt(this.#core) : undefined
+    const logger = this.#options.revision === undefined ? logRead(this.#core) : undefined
     const request = {
       path: '/v1/kv',
       query: this.#query(),
@@ -58,7 +58,7 @@ export class Scan implements AsyncIterable<Entry> {
       onHead: (head: Parameters<typeof storeRevision>[0]) => {
         if (this.#store.advance(head) && this.#last !== undefined) throw storeReplaced('scan')
         if (this.#last === undefined) this.#revision = this.#options.revision ?? storeRevision(head)
-        attempt?.addRange(rangeOf(this.#options), this.#revision ?? 0)
+        logger?.addRange(rangeOf(this.#options), this.#revision ?? 0)
       },
     }
     /** True if the next entry duplicates the last one from the previous connection. */
@@ -71,7 +71,7 @@ export class Scan implements AsyncIterable<Entry> {
       const entry = entryOfJson(document)
       if (entry === undefined) throw unreadable()
       supervisor.markLive()
-      attempt?.addKey(keyString(entry.key), entry)
+      logger?.addKey(keyString(entry.key), entry)
       this.#last = entry
       yield entry
     }

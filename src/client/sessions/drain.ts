@@ -4,23 +4,25 @@
 //
 // While it is draining, only running `withLock` functions may start locked work. Once all locked work has ended, it is
 // flushing: it rejects new writes, because a steady stream of them would keep the client from ever being idle.
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { WriteKind } from '../connection/call-host.ts'
 import type { ClientClock } from '../connection/transport.ts'
 import { shutdownError } from '../errors/client-error.ts'
-import { FunctionScope, type ScopedCall } from './function-scope.ts'
 
-type LockedCall = ScopedCall<'running'>
+interface LockedCall {
+  isRunning: boolean
+}
 
 /** Tells nested locks from new ones. All clients share it, because a function may take locks in several stores. */
-const LOCKED_CALL = new FunctionScope<'running'>()
+const LOCKED_CALL = new AsyncLocalStorage<LockedCall>()
 
 /** Calls the function of `withLock`. */
 export async function asLockedCall<T>(body: () => Promise<T> | T): Promise<T> {
-  const call: LockedCall = { state: 'running' }
+  const call: LockedCall = { isRunning: true }
   try {
-    return await LOCKED_CALL.enter(call, body)
+    return await LOCKED_CALL.run(call, body)
   } finally {
-    LOCKED_CALL.leave(call)
+    call.isRunning = false
   }
 }
 
@@ -54,14 +56,14 @@ export class Drain {
 
   /** Throws if a shutdown forbids the caller to start locked work or a registration. */
   admit(name: string): void {
-    if (this.#phase === 'open' || (this.#phase === 'draining' && LOCKED_CALL.current?.state === 'running')) return
+    if (this.#phase === 'open' || (this.#phase === 'draining' && LOCKED_CALL.getStore()?.isRunning === true)) return
     throw shutdownError(name)
   }
 
   /** Makes a shutdown wait until `running` has settled. */
   track(running: Promise<unknown>, work: TrackedWork): void {
     this.#work++
-    const caller = LOCKED_CALL.current
+    const caller = LOCKED_CALL.getStore()
     if (work.kind === 'with-lock') this.#locked.add(running)
     if (work.kind === 'waiter') this.#objects.set(work.object, caller)
     if (work.kind === 'background') this.#objects.set(work.object, this.hasBegun ? caller : undefined)
@@ -143,7 +145,7 @@ export class Drain {
 
   #stopObjects(): void {
     for (const [object, caller] of this.#objects) {
-      if (caller?.state === 'running') continue
+      if (caller?.isRunning === true) continue
       this.#objects.delete(object)
       object.shutDown()
     }

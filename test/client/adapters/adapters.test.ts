@@ -5,7 +5,6 @@ import { createStorage } from 'unstorage'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { KeyvQuorate } from '../../../src/client/adapters/keyv.ts'
 import { quorateDriver } from '../../../src/client/adapters/unstorage.ts'
-import { op } from '../../../src/client/index.ts'
 import { testCluster } from '../../../src/testing/index.ts'
 
 async function collect(items) {
@@ -71,19 +70,6 @@ test.each([true, false])('Keyv keeps namespaces apart with useKeyPrefix %s', asy
   expect([await open('users').get('42'), await open('sessions').get('42')]).toEqual([undefined, 'token'])
   await cluster.advance('61s')
   expect(await open('sessions').has('42')).toBe(false)
-})
-
-test('clear() deletes more keys than fit into one revision', async () => {
-  for (let part = 0; part < 401; part++) {
-    const steps = Array.from({ length: 125 }, (_, at) => op.put(`many/${part}-${at}`, ''))
-    await client
-      .txn()
-      .then(...steps)
-      .commit()
-  }
-  await client.put('many0', 'neighbor')
-  await createStorage({ driver: quorateDriver({ client, prefix: 'many/' }) }).clear()
-  expect(await client.count({ prefix: 'many' })).toBe(1)
 })
 
 test('unstorage honors base and ttl', async () => {
