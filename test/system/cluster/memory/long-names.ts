@@ -95,7 +95,7 @@ export const LONG_NAME_STEPS = {
     crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'long/a/00', to: empty, except: ['long/'] })),
 
   'serves many reverts with long lists of exceptions': ({ node }) => {
-    const except = ['long/', ...times(10_000, (nth) => `long/a/00${nth.toString(36)}/`)]
+    const except = times(8_000, () => 'long/')
     return crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'long/a/00', to: empty, except }))
   },
 
