@@ -8,7 +8,7 @@ let to
 beforeEach(async () => {
   cluster = await testCluster({ nodes: 3, seed: 1 })
   client = cluster.client()
-  for (const key of ['shop/gone/1', 'shop/was', 'shop/was/1', 'shop/both', 'shop/both/1', 'shop/cache:1', 'shop/é/1'])
+  for (const key of ['shop/gone/1', 'shop/was', 'shop/was/1', 'shop/both', 'shop/both/1', 'shop/cache:1', 'shop/é*/1'])
     await client.put(key, 'old')
   to = (await client.put('shop/theme', 'light')).revision
   for (const key of ['shop/gone/1', 'shop/was']) await client.delete(key)
@@ -25,7 +25,7 @@ const PREFIXES = [
   ['shop/orders/*', 'shop/orders/'],
   ['shop/gone', 'shop/gone/'],
   ['shop/cache:', 'shop/cache:'],
-  ['shop/é', 'shop/é/'],
+  ['shop/é*/*', 'shop/é*/'],
 ]
 const KEYS = ['shop/both', 'shop/was', 'shop/order', 'shop/never']
 
