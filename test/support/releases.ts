@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { request } from 'undici'
+import { CLUSTER_VERSION_MIN } from '../../src/api/cluster-version.ts'
 import type { ClusterOptions } from './real-cluster.ts'
 
 export const run = promisify(execFile)
@@ -19,6 +20,10 @@ export const RELEASES = readdirSync(FIXTURES)
   .filter((name) => /^\d+\.\d+\.\d+$/.test(name))
   .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
 export const LAST_RELEASE = RELEASES.at(-1)!
+
+/** The cluster version at which a release's fixtures run. A lower one is raised to the minimum when they are opened. */
+export const clusterVersionOf = (release: string): number =>
+  RELEASES.indexOf(release) >= RELEASES.indexOf('0.14.0') ? 10 : CLUSTER_VERSION_MIN
 
 /**
  * The settings with which the directories were written and must be opened. The cluster token lets a member change its

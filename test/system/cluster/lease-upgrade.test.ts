@@ -1,5 +1,6 @@
 // Upgrades a cluster of the last release that has many keys with a TTL under load, rolls it back, upgrades it again and
-// finishes the upgrade. At full size, these keys fill the table of leases.
+// finishes the upgrade. The cluster starts at a version without timers, so at full size its keys take all leases.
+import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
 import { Client, op } from '../../../src/client/index.ts'
@@ -7,7 +8,7 @@ import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { run } from '../../cli/data-harness.ts'
 import { directoryWith } from '../../mapreduce/temp-directory.ts'
 import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
-import { LAST_RELEASE, unpackRelease } from '../../support/releases.ts'
+import { LAST_RELEASE, unpackData, unpackRelease } from '../../support/releases.ts'
 import { IS_FULL, LONG_MS, pauseFor, scaled } from '../../support/scale.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
@@ -57,11 +58,13 @@ it(
   async () => {
     const startedAtMs = performance.now()
     const oldBin = await unpackRelease(LAST_RELEASE, directoryWith())
-    const cluster = await RealCluster.start({ bin: oldBin })
+    const unfinished = await unpackData('0.13.0', 'three-stopped', join(directoryWith(), 'saved'))
+    const cluster = await RealCluster.start({ ...unfinished, bin: oldBin })
     onTestFinished(() => cluster.close())
     const [n1] = cluster.nodes
     await using client = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })
 
+    for (const { id } of await client.leases()) await client.revokeLease(id)
     await fill(client, LEASES - 1)
     await client.put('expiring', 'x', { ttlMs: EXPIRING_MS })
     const stopRenewing = keepAlive(client, (await client.get('expiring')).lease)
@@ -94,7 +97,7 @@ it(
     }
 
     await rollTo(BIN)
-    // Until the upgrade is finished, a long TTL takes a lease, which the last release can read.
+    // Until the upgrade is finished, a long TTL takes a lease, as the old cluster version requires.
     await client.put('day/0', 'rewritten', { ttlMs: DAY_MS })
     expected = expected.with(0, await client.get('day/0'))
     if (IS_FULL) {

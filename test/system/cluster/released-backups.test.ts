@@ -1,11 +1,18 @@
 // The backups of every release can be restored and continued. Release 0.1.0 had none.
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
 import { run } from '../../cli/data-harness.ts'
 import { directoryWith } from '../../mapreduce/temp-directory.ts'
 import { LOCAL, RealCluster, until } from '../../support/real-cluster.ts'
-import { contentOf, LAST_RELEASE, RELEASES, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import {
+  clusterVersionOf,
+  contentOf,
+  LAST_RELEASE,
+  RELEASES,
+  savedContent,
+  unpackData,
+  unpackRelease,
+} from '../../support/releases.ts'
 
 async function quorate(...args) {
   const { stdout, stderr, exitCode = 0 } = await run(args)
@@ -38,7 +45,7 @@ describe.each(RELEASES.slice(1))('release %s', (release) => {
     const { now, history } = await savedContent(release, content)
     const read = async (path) => JSON.parse((await node.http('GET', path)).text, withoutTimes)
     expect(await read('/v1/kv')).toMatchObject({ entries: now.entries })
-    expect(await read('/v1/cluster')).toMatchObject({ clusterVersion: CLUSTER_VERSION_MIN })
+    expect(await read('/v1/cluster')).toMatchObject({ clusterVersion: clusterVersionOf(release) })
     if (history !== undefined) expect((await read('/v1/history?key=noted')).changes).toEqual(history[1])
   })
 

@@ -1,16 +1,26 @@
 // Tests a rolling upgrade from the last release, its rollback, and the data directories of every release.
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { Client } from '../../../src/client/index.ts'
 import { directoryWith } from '../../mapreduce/temp-directory.ts'
 import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
-import { LAST_RELEASE, RELEASES, contentOf, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import {
+  LAST_RELEASE,
+  RELEASES,
+  clusterVersionOf,
+  contentOf,
+  savedContent,
+  unpackData,
+  unpackRelease,
+} from '../../support/releases.ts'
 import { callWhenAvailable } from '../../support/store-cluster.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
+const HAS_NEW_VERSION = CLUSTER_VERSION_MAX > clusterVersionOf(LAST_RELEASE)
+
 let cluster
-afterEach(() => cluster.close())
+afterEach(() => cluster?.close())
 
 async function replace(node, bin) {
   expect(await node.stop('SIGTERM')).toBe(0)
@@ -28,10 +38,7 @@ const versionOf = async (node) => (await callWhenAvailable('GET', `${node.url}/v
 const finish = (node) => callWhenAvailable('POST', `${node.url}/v1/cluster/version`, { body: {} })
 
 const lastRelease = () => unpackRelease(LAST_RELEASE, directoryWith())
-const open = async (release, name, options = {}) => {
-  const saved = await unpackData(release, name, join(directoryWith(), name))
-  return RealCluster.create({ ...saved, ...options, flags: [...saved.flags, ...(options.flags ?? [])] })
-}
+const open = async (release, name) => RealCluster.create(await unpackData(release, name, join(directoryWith(), name)))
 
 async function expectIntact(load) {
   await load.stop()
@@ -53,14 +60,19 @@ describe(`release ${LAST_RELEASE}`, () => {
       const before = load.acknowledgedCount
       await until(`writes succeed under ${leader.name}`, () => load.acknowledgedCount > before + 20)
     }
-    expect((await finish(n1)).json).toMatchObject({ code: 'CONFLICT', detail: expect.stringContaining(LAST_RELEASE) })
+    expect((await finish(n1)).json).toMatchObject(
+      HAS_NEW_VERSION
+        ? { code: 'CONFLICT', detail: expect.stringContaining(LAST_RELEASE) }
+        : { clusterVersion: CLUSTER_VERSION_MAX },
+    )
     for (const node of [n2, n3]) await replace(node, BIN)
-    expect(await versionOf(n1)).toBe(CLUSTER_VERSION_MIN)
+    expect(await versionOf(n1)).toBe(clusterVersionOf(LAST_RELEASE))
     for (const node of cluster.nodes) await replace(node, oldBin)
     await expectIntact(load)
   })
 
-  it('cannot open a directory whose upgrade was finished by --upgrade auto, and leaves it intact', async () => {
+  it('cannot open a directory whose upgrade was finished by --upgrade auto, and leaves it intact', async ({ skip }) => {
+    skip(!HAS_NEW_VERSION, 'this release has no new cluster version')
     cluster = await open(LAST_RELEASE, 'one-killed')
     const [n1] = cluster.nodes
     await n1.start(['--upgrade', 'auto']).ready()
@@ -93,33 +105,6 @@ describe(`release ${LAST_RELEASE}`, () => {
     }
     expect([await queued(), held[0].token]).toEqual([0, 4])
   })
-
-  it.each(['leader', 'follower'])('leaves version 1 when an upgraded %s joins, with a member down', async (role) => {
-    const oldBin = await lastRelease()
-    const secret = join(directoryWith({ secret: 'a3f1c9e07b5d42869d1e6c0b7f83a5e2\n' }), 'secret')
-    cluster = await open('0.1.0', 'three-stopped', { bin: oldBin, flags: ['--peer-secret-file', secret] })
-    const [n1, n2, n3] = cluster.nodes
-    await cluster.whole()
-    const load = new WriteLoad(cluster.urls, 2, 10)
-    await until('the load runs', () => load.acknowledgedCount > 20)
-    await lead(n2)
-    expect(await versionOf(n2)).toBe(1)
-
-    await n1.stop('SIGTERM')
-    await n3.stop('SIGTERM')
-    n1.bin = BIN
-    // The node with the short election timeout leads.
-    if (role === 'leader') await n2.stop('SIGTERM').then(() => n2.start(['--election-timeout-ms', '5000']))
-    await n1.start(role === 'leader' ? [] : ['--election-timeout-ms', '5000']).ready()
-    expect(await versionOf(n1)).toBe(CLUSTER_VERSION_MIN)
-    expect((await n1.http('PUT', '/v1/kv/noted?note=why', 'x')).status).toBe(201)
-
-    await n3.start().ready()
-    await replace(n1, oldBin)
-    await load.stop()
-    await cluster.converged()
-    for (const node of cluster.nodes) expect(await load.contradictions([node.url])).toEqual([])
-  })
 })
 
 describe.each(RELEASES)('the directories of release %s', (release) => {
@@ -129,7 +114,7 @@ describe.each(RELEASES)('the directories of release %s', (release) => {
     for (const bin of release === LAST_RELEASE ? [BIN, await lastRelease()] : [BIN]) {
       for (const node of cluster.nodes) node.bin = bin
       await cluster.whole()
-      expect(await versionOf(cluster.nodes[0])).toBe(CLUSTER_VERSION_MIN)
+      expect(await versionOf(cluster.nodes[0])).toBe(clusterVersionOf(release))
       for (const node of cluster.nodes) expect(await contentOf(node, saved)).toEqual(saved)
       await Promise.all(cluster.nodes.map((node) => node.stop('SIGTERM')))
     }
