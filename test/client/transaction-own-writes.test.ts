@@ -126,6 +126,7 @@ const WRITES = {
   'an append in a nested document': () =>
     client.txnDocument({ then: [{ txn: { then: [{ append: { key: KEY, value: '0' } }] } }] }),
   'a deletion in a document': () => client.txnDocument({ then: [{ delete: { prefix: 'a/' } }] }),
+  'a range deletion in a document': () => client.txnDocument({ then: [{ delete: { from: 'a', to: 'b' } }] }),
   'Keyv set': () => new KeyvQuorate(client, { prefix: '' }).set(KEY, '1'),
   'Keyv clear': () => new KeyvQuorate(client, { prefix: 'a/' }).clear(),
   'unstorage clear': () => quorateDriver({ client, prefix: 'a/' }).clear(),
