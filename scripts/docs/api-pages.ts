@@ -27,11 +27,12 @@ const APIS: readonly Api[] = [
     pages: {
       'client-api.md': {
         'The client': /#(?:Client|(?:Tls)?ClientOptions|ShutdownOptions|RecoveryState)$|connection-events/,
-        'Shared options': /#(?:(?:Call|Noted|Recovery|Read|Range)Options|WriteConditions|Lifetime|FenceOption)$/,
+        'Shared options':
+          /#(?:(?:Call|Noted|Recovery|Read|Range|Counter)Options|WriteConditions|Lifetime|TtlChange|FenceOption)$/,
         Errors: /errors/,
       },
       'keys-api.md': {
-        'Single keys': /\/entries\/|#(?:Add|Delete|Get|Put)(?:Json|Many)?(?:Options|Result)$/,
+        'Single keys': /\/entries\/|#(?:Add|Delete|Get|Put|Touch)(?:Json|Many)?(?:Options|Result)$/,
         Ranges: /#(?:Count|Deleted?Range|List|Page|Range|Scan)(?:Options|Result|Answer)?$/,
       },
       'transactions-api.md': { Transactions: /transactions|api\/commands/ },

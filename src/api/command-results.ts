@@ -15,8 +15,10 @@ export interface KeyEntry {
   readonly lease: LeaseId
   /** Set by reads, but not in the results of writes. */
   readonly origin?: ChangeMetadata | undefined
-  /** The cluster time at which the key expires. Set by reads of the current state if the lease is stored on disk. */
+  /** The cluster time at which the key expires. Set by reads of the current state if it has a lease. */
   readonly expiresAtMs?: number | undefined
+  /** The remaining time of its lease. Set by the reads of a transaction. */
+  readonly ttlMs?: number | undefined
 }
 
 export interface KeyPutResult {
@@ -37,6 +39,29 @@ export interface AddedResult {
   readonly kind: 'added'
   readonly revision: number
   readonly value: bigint
+  /** The remaining time of the counter's lease. */
+  readonly ttlMs?: number | undefined
+}
+
+export interface TouchedResult {
+  readonly kind: 'touched'
+  readonly revision: number
+  readonly isFound: boolean
+}
+
+/** A counter as it was when it rejected an addition. */
+export interface CounterState {
+  readonly key: KeyString
+  readonly value: bigint
+  readonly ttlMs: number | undefined
+}
+
+export interface RejectedResult {
+  readonly kind: 'refused'
+  readonly revision: number
+  readonly reason: RejectionReason
+  /** Set for `out-of-bounds`. */
+  readonly counter?: CounterState | undefined
 }
 
 export interface RangeResult {
@@ -58,7 +83,7 @@ export interface TxnResult {
 }
 
 /** The result of a key write, on its own or inside a transaction. */
-export type KeyResult = KeyPutResult | DeletedResult | AddedResult
+export type KeyResult = KeyPutResult | DeletedResult | AddedResult | TouchedResult
 
 export type TxnOperationResult = KeyResult | RangeResult | TxnResult
 
@@ -70,7 +95,7 @@ export type CommandResult =
   | KeyResult
   | TxnResult
   | { readonly kind: 'precondition-failed'; readonly revision: number; readonly currentRevision: number }
-  | { readonly kind: 'refused'; readonly revision: number; readonly reason: RejectionReason }
+  | RejectedResult
   | { readonly kind: 'compacted'; readonly revision: number }
   /** `index` is the log index of the purge. `currentRevision` is the modRevision of the remaining value, or 0. */
   | { readonly kind: 'purged'; readonly revision: number; readonly index: number; readonly currentRevision: number }

@@ -73,6 +73,8 @@ export interface PutCommand extends Retryable {
   readonly lease?: LeaseId
   /** The key is deleted after this time. It is attached to a private lease. */
   readonly ttlMs?: number
+  /** The key must exist, and keeps its lease, if it has one. Mutually exclusive with `lease` and `ttlMs`. */
+  readonly keepsTtl?: boolean
   readonly fence?: Fence
 }
 
@@ -97,6 +99,21 @@ export interface AddCommand extends Retryable {
   readonly key: KeyString
   readonly by: bigint
   readonly condition: Condition
+  /** Inclusive bounds on the sum. Both are checked, so front ends pass only those that `boundToward` returns. */
+  readonly min?: bigint
+  readonly max?: bigint
+  /** The TTL that the key gets if this command creates it. */
+  readonly ttlMs?: number
+  readonly fence?: Fence
+}
+
+/** Restarts or replaces the TTL of a key. A missing key is a result, not a rejection. */
+export interface TouchCommand extends Retryable {
+  readonly op: 'touch'
+  readonly key: KeyString
+  readonly condition: Condition
+  /** Writes the key with this TTL, or with none if it is Infinity. Otherwise the TTL restarts, without a revision. */
+  readonly newTtlMs?: number
   readonly fence?: Fence
 }
 
@@ -177,6 +194,7 @@ export type TxnOperation =
   | DeleteRangeCommand
   | AddCommand
   | AppendCommand
+  | TouchCommand
   | TxnGet
   | FindOperation
   | ReviseOperation
@@ -351,7 +369,7 @@ export interface RaiseVersionCommand {
 
 /**
  * The first command after a restore. It raises the revision and the fencing token above anything that the lost cluster
- * may have issued. It drops locks, elections, sessions and idempotency keys, and restarts the TTL of every lease.
+ * may have issued. It drops locks, elections, sessions and idempotency keys, and restarts the leases in memory.
  */
 export interface BeginLifeCommand {
   readonly op: 'begin-life'

@@ -51,6 +51,7 @@ export const ERRORS = {
   NOT_CAUGHT_UP: retryable(409, 'The member has not caught up'),
   CHANGE_IN_PROGRESS: retryable(409, 'Another membership change is in progress'),
   NOT_A_NUMBER: permanent(409, 'The value is not a 64-bit integer'),
+  OUT_OF_BOUNDS: permanent(409, 'The counter would pass its bound'),
   COMPACTED: permanent(410, 'The revision has been compacted'),
   // An earlier attempt of the write may have been applied.
   SESSION_EXPIRED: { status: 410, outcome: 'unknown', isRetryable: false, title: 'The session has expired' },

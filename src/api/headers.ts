@@ -57,3 +57,12 @@ export const FIRST_READS_HEADER = 'Quorate-First-Reads'
 
 /** The name of the client, which `/v1/clients` shows. It is UTF-8, and may be percent-encoded. */
 export const CLIENT_HEADER = 'Quorate-Client'
+
+/**
+ * With the value `true`, a read at a revision continues a read of the current state, such as a transaction. Its entries
+ * then have their remaining TTL, and it omits the keys that have expired since.
+ */
+export const CURRENT_HEADER = 'Quorate-Current'
+
+/** With the value `true`, the results in a batch have remaining TTLs. A client of release 0.14.0 cannot decode them. */
+export const RESULT_TTLS_HEADER = 'Quorate-Result-Ttls'

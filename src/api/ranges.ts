@@ -50,3 +50,9 @@ export function growthOf(range: KeyRange, change: { readonly key: KeyString; rea
 
 /** No key sorts before a single zero byte. */
 export const coversAllKeys = ({ from, to }: KeyRange): boolean => from <= '\0' && to === undefined
+
+/** What remains of a listing's range when the keys of `next` come next. */
+export function restOfRange({ from, to }: KeyRange, next: KeyRange, reverse: boolean): KeyRange {
+  if (!reverse) return { from: next.from > from ? next.from : from, to }
+  return { from, to: next.to === undefined || (to !== undefined && to < next.to) ? to : next.to }
+}

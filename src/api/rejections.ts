@@ -106,8 +106,8 @@ export const REJECTIONS = {
     'The change would leave no administrator with a non-expiring token. First give another account the admin role and a token that does not expire.',
   ),
   'too-many-accounts': quota(29, 'accounts'),
-  /** `revise` requires an existing key. */
-  'key-missing': row(30, 'NOT_FOUND', 'The operation requires a key that does not exist.'),
+  /** `revise`, and a put that keeps the TTL, require an existing key. */
+  'key-missing': row(30, 'KEY_NOT_FOUND', 'The key does not exist or has expired, so it has no TTL to keep.'),
   /**
    * Replaces a stored result that contained a purged value. This is the only reason for which the command was actually
    * executed.
@@ -124,6 +124,13 @@ export const REJECTIONS = {
     34,
     'CONFLICT',
     'Every store must enforce accounts if main does. Run quorate auth init and quorate auth mode enforce with --store first.',
+  ),
+  'out-of-bounds': row(35, 'OUT_OF_BOUNDS', 'The sum would pass the bound of the counter.'),
+  /** `touch` must not keep other keys or a lock alive. */
+  'shared-lease': row(
+    36,
+    'CONFLICT',
+    'The key has no TTL of its own: its lease was granted separately, or is shared with other keys. Renew that lease, or give the key its own TTL.',
   ),
 } as const satisfies Readonly<Record<string, Rejection>>
 

@@ -56,4 +56,11 @@ export const SINCE = {
   timers: 10,
   /** The cursors of listings are signed. */
   signedCursors: 10,
+
+  /** A key whose timer is overdue counts as missing, and a restore keeps the remaining time of each timer. */
+  overdueKeys: 11,
+  /** A key's TTL can be kept, restarted and changed without its lease, and results report it. */
+  keyTtls: 11,
+  /** `add` can have bounds and a TTL. */
+  boundedCounters: 11,
 } as const

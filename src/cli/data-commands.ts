@@ -6,6 +6,7 @@ import {
   registerDel,
   registerGet,
   registerPut,
+  registerTouch,
   registerTxn,
   registerWatch,
 } from './data/key-commands.ts'
@@ -33,6 +34,7 @@ export function registerDataCommands(program: Command, io: DataIo = processIo())
   registerHistory(program, io)
   registerAdd(program, io)
   registerAppend(program, io)
+  registerTouch(program, io)
   registerTxn(program, io)
   registerWatch(program, io)
   registerLease(program, io)

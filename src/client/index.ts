@@ -43,6 +43,7 @@ export type {
   AddOptions,
   CallOptions,
   ClientOptions,
+  CounterOptions,
   CountOptions,
   DeletedRange,
   DeleteOptions,
@@ -68,6 +69,8 @@ export type {
   ScanOptions,
   ShutdownOptions,
   StoreOptions,
+  TouchOptions,
+  TtlChange,
   WriteConditions,
 } from './options/options.ts'
 export type {

@@ -70,7 +70,7 @@ export interface TimerTotals {
   readonly count: number
   /** The contribution of all timers to the digest. A node does not read their rows when it starts. */
   readonly digest: Hash64
-  /** The cluster time of the latest restore, or 0. */
+  /** The cluster time of the latest restore at cluster version 10, or 0. */
   readonly restoredAtMs: number
 }
 
@@ -264,7 +264,7 @@ export interface KvState {
 /** A key that exists in a snapshot. */
 export interface SnapshotKey {
   readonly key: KeyString
-  /** Only its revisions, version and weight are those of the snapshot. The other fields may be newer. */
+  /** Only its revisions, version, weight and timer are those of the snapshot. The other fields may be newer. */
   readonly pointer: KeyPointer
   /** May be undefined unless it was requested. */
   readonly lease: LeaseId | undefined
@@ -360,8 +360,10 @@ export type LeaseFilter = (lease: { readonly account: string; readonly isPrivate
 /** What a lease keeps alive. */
 export interface LeaseContents {
   readonly account: string
+  /** Whether a write with a TTL has created it. */
+  readonly isPrivate: boolean
   /** In no particular order. */
-  readonly keys: Iterable<KeyString>
+  readonly keys: Iterable<KeyString> & { readonly size: number }
   /** Its entry in the queue of a lock or an election. */
   readonly contender: { readonly name: KeyString } | undefined
 }

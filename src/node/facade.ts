@@ -33,6 +33,11 @@ export interface NodeReadOptions {
    * versions are not read.
    */
   readonly honorsFloor?: boolean
+  /**
+   * Whether a read at a revision is one of the current state, which omits expired keys, or one of the history, which
+   * does not. By default, it is current if that revision is the latest.
+   */
+  readonly isCurrent?: boolean | undefined
   readonly timeoutMs: number
   /** A queued listing fails without reading its page if this returns true. */
   readonly isAbandoned?: (() => boolean) | undefined
@@ -54,6 +59,8 @@ export interface Freshness {
 
 export interface NodeReadResult extends Freshness {
   readonly entry: KeyEntry | undefined
+  /** Set by a read at a revision if the key existed then, but has expired. */
+  readonly isExpired?: boolean
 }
 
 export interface HistoryRequest {
@@ -121,7 +128,7 @@ export interface ListRequest {
   readonly matches?: ((key: KeyString) => boolean) | undefined
   /** A page that is slow to read may end early, with fewer than `limit` items or none. Streams ignore this. */
   readonly allowsPartialPage?: boolean | undefined
-  /** Entries with a timer get their `expiresAtMs`, which may need further disk reads. */
+  /** Entries with a lease get their `expiresAtMs`, which may need further disk reads. Implies `isCurrent`. */
   readonly hasExpiries?: boolean | undefined
   /** Allows `encoded` items, which hold entries in this format. */
   readonly format?: EntryFormat | undefined

@@ -64,6 +64,7 @@ export interface RequestTarget {
     | 'locks'
     | 'inspect'
     | 'readTimer'
+    | 'clusterVersion'
     | 'coordination'
     | 'diagnostics'
   >
@@ -179,7 +180,12 @@ export class RequestContext implements facade.NodeWithValues {
     const client = this.#client
     const author = client.author()
     const findMissing = (): RequiredPermission | undefined =>
-      missingForRenewal(client, author, this.#services.coordination.leaseContents(command.lease))
+      missingForRenewal(
+        client,
+        author,
+        this.#services.coordination.leaseContents(command.lease),
+        this.#services.clusterVersion,
+      )
     const propose = (withinMs: number): void =>
       this.#node.write(scopedToAccount(author, command), withinMs, done, author)
     // Apply checks the renewal of a timer. Waiting for its key here would let later writes overtake it.
@@ -200,7 +206,8 @@ export class RequestContext implements facade.NodeWithValues {
   #countTimerRenewal(author: WriteAuthor, lease: LeaseId): void {
     this.#services.readTimer(lease, (timer) => {
       if (timer === undefined || timer instanceof QuorateError) return
-      const missing = missingForRenewal(this.#client, author, { ...timer, keys: [timer.key], contender: undefined })
+      const contents = { account: timer.account, isPrivate: true, keys: new Set([timer.key]), contender: undefined }
+      const missing = missingForRenewal(this.#client, author, contents, this.#services.clusterVersion)
       if (missing !== undefined) this.#client.passes([missing])
     })
   }
@@ -569,8 +576,17 @@ export class RequestContext implements facade.NodeWithValues {
 
   /** Adds the requester. This runs for every read, and an object spread is several times slower. */
   #inTurn(options: Options): Required<Omit<Options, 'conflicts' | 'lease'>> {
-    const { consistency, maxStaleMs, minRevision, honorsFloor = false, timeoutMs, isAbandoned } = options
-    return { consistency, maxStaleMs, minRevision, honorsFloor, timeoutMs, isAbandoned, requester: this.#client }
+    const { consistency, maxStaleMs, minRevision, honorsFloor = false, isCurrent, timeoutMs, isAbandoned } = options
+    return {
+      consistency,
+      maxStaleMs,
+      minRevision,
+      honorsFloor,
+      isCurrent,
+      timeoutMs,
+      isAbandoned,
+      requester: this.#client,
+    }
   }
 
   #contained<A extends unknown[]>(callback: (...args: A) => void): (...args: A) => void {

@@ -4,6 +4,7 @@ import { encodeAuthStamp } from '../api/auth-stamp.ts'
 import { encodeCommand, encodeEntry, type EncodedGroup } from '../api/codec/command-codec.ts'
 import type { Command, ExpireCommand } from '../api/commands.ts'
 import type { CommandGroup } from '../api/log-entries.ts'
+import { timerNumberOf } from '../kv/tables/timer-rows.ts'
 import { assert, present } from '../lib/assert.ts'
 import { ByteWriter } from '../lib/bytes.ts'
 import type { AppliedEntry } from '../node/driver/applier.ts'
@@ -23,6 +24,7 @@ export async function entryPrefix(applied: AppliedEntry, store: StateStore, revi
     const commands = group.commands.slice(0, end === -1 ? undefined : end)
     const next = group.commands[end]
     if (next?.op === 'expire') commands.push(await expiryPrefix(next, store, revision))
+    else if (next !== undefined) commands.push(...overdueKeysAt(revision, applied))
     if (commands.length > 0) groups.push(encodeGroup(group, commands))
     if (end !== -1) break
   }
@@ -30,7 +32,17 @@ export async function entryPrefix(applied: AppliedEntry, store: StateStore, revi
   return { term, index, kind: 'normal', data: encodeEntry({ ...batch, groups }) }
 }
 
-/** `expire` is the only command that writes several revisions: one for the keys of each lease. */
+/**
+ * A command first expires the overdue keys that it names, in a revision of its own. If `revision` is such an expiry,
+ * the returned command repeats it. It has no effect if an earlier command has deleted those keys.
+ */
+function overdueKeysAt(revision: number, { changes }: AppliedEntry): Command[] {
+  const deletions = changes.filter(({ record }) => record.at.revision === revision && record.value === undefined)
+  const leases = deletions.map(({ record }) => record.lease).filter((lease) => timerNumberOf(lease) !== undefined)
+  return leases.length === 0 ? [] : [{ op: 'expire-timers', leases }]
+}
+
+/** `expire` writes one revision for the keys of each lease. */
 async function expiryPrefix(command: ExpireCommand, store: StateStore, revision: number): Promise<ExpireCommand> {
   const deletion = present(await store.recordFrom(revision + 1), 'the deletion of an expired key')
   const expired = await store.recordAt(present(deletion.predecessor, 'the predecessor of a deletion'))

@@ -81,7 +81,7 @@ const SELECTING = new RegExp(
   [
     'file|secret|token|prefix|listen|^tls|^etcd-|^peer|^backup-(to|region|endpoint|sse)$|^(if-)?revision$',
     '^(config|name|data-dir|endpoints|store|ca|cert|key|cluster|allowed-origins|trusted-proxies|from-etcd)$',
-    '^(from|to|at|since|until|lease|fence|output|prune|remove|host|by|on|dead)$',
+    '^(from|to|at|since|until|lease|fence|output|prune|remove|host|by|on|dead|min|max)$',
   ].join('|'),
 )
 

@@ -60,7 +60,7 @@ const NEEDS = {
     ClientAuth.self ClientStores.list ClientStores.locate Lease.*`,
   read: `get getJson getMany list scan page count history diff txnDocument watch mirror settings op.get op.getJson op.range
     op.count Txn.* Transaction.get Transaction.getJson Entry.* Scan.* Watcher.* Mirror.* Settings.* Counter.value`,
-  write: 'append deleteRange keepRegistered leaseInfo op.append op.deleteRange Txn.commit KeptRegistration.*',
+  write: 'append touch deleteRange keepRegistered leaseInfo op.append op.deleteRange Txn.commit KeptRegistration.*',
   'read write': `put putJson delete add revert op.* Txn.then Transaction.* Watcher.Symbol.asyncIterator Mirror.refresh
     Mirror.onChange Settings.set Settings.refresh Settings.onChange KeptRegistration.update Counter.add Semaphore.*
     ReadWriteLock.* Hold.*`,
@@ -207,7 +207,9 @@ describe('the recipes', () => {
       'subscribers/': 'read',
     },
     'leader-election': { scheduler: 'lock', 'scheduler/': 'write' },
-    'rate-limiter': { 'rate/': 'read write' },
+    logins: { 'logins/': 'read write' },
+    'rate-limit': { 'rate/': 'read write' },
+    quota: { 'quota/': 'read write' },
     'service-registry': { 'services/web/': 'read write' },
     'work-queue': { 'queue/': 'read write', 'results/': 'read write', 'dead/': 'write' },
     'idempotent-requests': { 'balances/': 'read write', 'requests/': 'read write' },

@@ -42,9 +42,18 @@ const RECIPES = {
     const following = start([anchor, '', (text) => text.replace('break', ''), 1])
     return { call: () => following, leaves: 'scheduler/' }
   },
-  'rate-limiter': async (anchor) => {
-    const { isAllowed } = await start([anchor, 'isAllowed', functionsOf])
-    return { call: () => isAllowed('anna', 1, 1_000) }
+  logins: async (anchor) => {
+    const { logIn, authenticate } = await start([anchor, 'logIn, authenticate', definitionsOf])
+    const token = await logIn('anna', {})
+    return { call: () => authenticate('anna', token).catch(expectClosed), leaves: 'logins/' }
+  },
+  'rate-limit': async (anchor) => {
+    const { retryAfter } = await start([anchor, 'retryAfter', functionsOf])
+    return { call: () => retryAfter('anna', 1, 1_000) }
+  },
+  quota: async (anchor) => {
+    const { spend } = await start([anchor, 'spend', functionsOf])
+    return { call: () => spend('acme', '01', 1, 2).catch(expectClosed), leaves: 'quota/' }
   },
   'service-registry': async (anchor) => {
     const { services } = await start([anchor, 'services', (text) => text.replace('await registration.close()', '')])

@@ -113,6 +113,7 @@ const ROWS: readonly Row[] = [
       'LEASE_NOT_FOUND',
       'LEASE_FULL',
       'NOT_A_NUMBER',
+      'OUT_OF_BOUNDS',
       'UPGRADE_PENDING',
       'WOULD_LOSE_QUORUM',
       'NOT_CAUGHT_UP',

@@ -120,8 +120,30 @@ describe('the timer of a key', () => {
   ] as const
   const other: AuthChange = { kind: 'account', name: 'other', account: { roles: ['web'] } }
 
-  test('can be used only by its owner, while that account may write the key', () => {
+  function beginAtVersion10(...changes) {
+    replica = new Replica()
+    replica.do({ op: 'raise-version', version: SINCE.keyTtls - 1 })
+    begin(...changes)
+  }
+
+  test('can be renewed and passed on by any account that may write the key, but revoked only by its owner', () => {
     begin(other, enforce)
+    as('shop', put('web/a', '', { ttlMs: 60_000 }))
+    expect([as('guest', renew), as('other', revoke)]).toMatchObject([
+      refused('foreign-lease'),
+      refused('foreign-lease'),
+    ])
+    expect([as('other', renew), as('other', put('web/b', '', { lease }))]).toMatchObject([
+      { kind: 'lease' },
+      { kind: 'put' },
+    ])
+    // It is shared now.
+    for (const command of [renew, put('web/c', '', { lease })])
+      expect(as('other', command)).toMatchObject(refused('foreign-lease'))
+  })
+
+  test('at version 10 can be used only by its owner, while that account may write the key', () => {
+    beginAtVersion10(other, enforce)
     as('shop', put('web/a', '', { ttlMs: 60_000 }))
     for (const command of [renew, revoke, put('web/b', '', { lease })])
       expect(as('other', command)).toMatchObject(refused('foreign-lease'))
@@ -140,9 +162,10 @@ describe('the timer of a key', () => {
     expect(as('shop', renew)).toMatchObject({ kind: 'lease' })
   })
 
-  test('without an owner belongs to the first account that renews it', () => {
-    replica.do(put('web/a', '', { ttlMs: 60_000 }))
-    begin(other, enforce)
+  test('at version 10 and without an owner belongs to the first account that renews it', () => {
+    beginAtVersion10(other)
+    as('', put('web/a', '', { ttlMs: 60_000 }))
+    change(enforce)
     expect(as('guest', renew)).toMatchObject(refused('foreign-lease'))
     expect(as('shop', renew)).toMatchObject({ kind: 'lease' })
     replica.restart()

@@ -8,9 +8,9 @@ import type {
   LockKind,
   TxnOperation,
 } from '../../src/api/commands.ts'
-import type { CommandResult, KeyEntry } from '../../src/api/command-results.ts'
+import type { CommandResult, CounterState, KeyEntry } from '../../src/api/command-results.ts'
 import { OPERATIONS } from '../../src/api/operations/table.ts'
-import { isInRange } from '../../src/api/ranges.ts'
+import { isInRange, singleKeyOf } from '../../src/api/ranges.ts'
 import { unreachable } from '../../src/lib/assert.ts'
 import type { RejectionReason } from '../../src/api/rejections.ts'
 
@@ -112,9 +112,11 @@ export const history = {
 
 export class Rejection extends Error {
   readonly reason: RejectionReason
-  constructor(reason: RejectionReason) {
+  readonly counter: CounterState | undefined
+  constructor(reason: RejectionReason, counter?: CounterState) {
     super(reason)
     this.reason = reason
+    this.counter = counter
   }
 }
 
@@ -157,9 +159,21 @@ export function isMet(condition: Condition, currentRevision: number): boolean {
 export function versionOf(command: Command | TxnOperation): number {
   if (command.op === 'compact' && command.keepsVersions === true) return 5
   if (command.op === 'lock' && command.mustClaim === true) return 8
+  if (command.op === 'put' && command.keepsTtl === true) return 11
+  if (command.op === 'add' && [command.min, command.max, command.ttlMs].some((one) => one !== undefined)) return 11
   const hasNote = 'annotation' in command && command.annotation !== undefined && command.annotation.note !== ''
   const inner = command.op === 'txn' ? [...command.success, ...command.failure] : []
   return Math.max(OPERATIONS[command.op].since, hasNote ? 5 : 1, ...inner.map(versionOf))
+}
+
+/** The single keys that a command names, in order. */
+export function namedKeys(command: Command | TxnOperation): string[] {
+  if (command.op === 'txn') {
+    const compared = command.compares.flatMap(({ range }) => singleKeyOf(range) ?? [])
+    return [...compared, ...[...command.success, ...command.failure].flatMap(namedKeys)]
+  }
+  if ('range' in command) return [singleKeyOf(command.range) ?? []].flat()
+  return 'key' in command ? [command.key] : command.op === 'purge' ? [command.purgedKey] : []
 }
 
 /** Whether the command requires a cluster version above 1. */

@@ -1,12 +1,22 @@
 // A simple, slow reference model of the state machine. It keeps a complete map for every revision, copies everything
 // before each command, and restores the copy after a rejection. The real state machine must return exactly the same
 // results.
-import type { Command, LockKind, DedupId, PutCommand, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
+import type {
+  Command,
+  LockKind,
+  DedupId,
+  AddCommand,
+  PutCommand,
+  TouchCommand,
+  TxnCommand,
+  TxnOperation,
+} from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../src/api/command-results.ts'
 import type { RejectionReason } from '../../src/api/rejections.ts'
 import { SINCE } from '../../src/api/replay-rules.ts'
 import { encodeResult } from '../../src/api/codec/result-codec.ts'
 import { unreachable } from '../../src/lib/assert.ts'
+import { singleKeyOf } from '../../src/api/ranges.ts'
 import { findIn, getIn, keysIn } from './model-reads.ts'
 import { privateLeaseId } from '../../src/kv/execution/key-commands.ts'
 import { timerId } from '../../src/kv/tables/timer-rows.ts'
@@ -19,6 +29,7 @@ import {
   isMet,
   leaseIn,
   lockOf,
+  namedKeys,
   Rejection,
   versionOf,
   without,
@@ -40,6 +51,8 @@ export class Model {
   #versionBeforeEntry = 1
   #isInTxn = false
   #subs = 0
+  /** The timers that were overdue when the current command began, by id. */
+  #overdue: ReadonlySet<string> = new Set()
   readonly #decided = new Map<TxnCommand, boolean>()
 
   get revision(): number {
@@ -64,6 +77,28 @@ export class Model {
     return timers
   }
 
+  /** The keys that exist at this cluster time, which are the live ones that are not overdue. */
+  visibleAt(nowMs: number): Entries {
+    const overdue = this.#overdueAt(nowMs)
+    return new Map([...this.live].filter(([, { lease }]) => !overdue.has(lease)))
+  }
+
+  #overdueAt(nowMs: number): ReadonlySet<string> {
+    if (this.state.version < 11) return new Set()
+    return new Set([...this.timers].filter(([, { expiresAtMs }]) => expiresAtMs <= nowMs).map(([id]) => id))
+  }
+
+  /** What the current command sees, with the remaining TTLs. */
+  get #visible(): Entries {
+    const entries = [...this.live.values()].filter(({ lease }) => !this.#overdue.has(lease))
+    return new Map(entries.map((entry) => [entry.key, { ...entry, ttlMs: this.#remainingMs(entry) }]))
+  }
+
+  #remainingMs(entry: KeyEntry | undefined): number | undefined {
+    const lease = this.state.version < 11 ? undefined : this.state.leases.get(entry?.lease ?? '')
+    return lease && Math.max(0, lease.expiresAtMs - this.#nowMs)
+  }
+
   at(revision: number): Entries {
     return this.#retained[revision]!
   }
@@ -81,17 +116,21 @@ export class Model {
   }
 
   /** The result of a read-only transaction in an earlier state. */
-  readIn(state: State, txn: TxnCommand, bytesMax: number): CommandResult {
+  readIn(state: State, txn: TxnCommand, bytesMax: number, nowMs = this.#nowMs): CommandResult {
     const current = this.state
     this.state = { ...state }
-    const result = this.#run(txn, bytesMax)
+    const result = this.#run(txn, bytesMax, nowMs)
     this.state = current
     return result
   }
 
-  #run(command: Command, bytesMax = Infinity): CommandResult {
-    const before = { ...this.state }
+  #run(command: Command, bytesMax = Infinity, readAtMs?: number): CommandResult {
+    let before = { ...this.state }
     try {
+      this.#checkAllowed(command)
+      this.#overdue = this.#overdueAt(readAtMs ?? this.#nowMs)
+      if (readAtMs === undefined) this.#expireNamedKeys(command)
+      before = { ...this.state }
       const result = this.#perform(command)
       if (encodeResult(result).length > bytesMax) throw new Rejection('result-too-large')
       return result
@@ -101,7 +140,7 @@ export class Model {
       this.#isInTxn = false
       const isOfCompaction = command.op === 'compact' && error.reason !== 'upgrade-pending'
       const revision = isOfCompaction ? this.compactRevision : this.revision
-      return { kind: 'refused', revision, reason: error.reason }
+      return { kind: 'refused', revision, reason: error.reason, ...(error.counter && { counter: error.counter }) }
     }
   }
 
@@ -134,19 +173,33 @@ export class Model {
     return result
   }
 
-  #perform(command: Command): CommandResult {
+  #expireNamedKeys(command: Command): void {
+    if (command.op === 'touch' && command.newTtlMs === undefined) return
+    this.#inOneRevision(() => {
+      for (const key of namedKeys(command)) {
+        const lease = this.live.get(key)?.lease ?? ''
+        if (this.#overdue.has(lease)) this.#change(key, undefined, lease)
+      }
+    })
+  }
+
+  #checkAllowed(command: Command): void {
     if (this.state.version < versionOf(command)) throw new Rejection('upgrade-pending')
     if ('fence' in command && command.fence !== undefined) {
       const { lock, token } = command.fence
       const kinds: LockKind[] = this.state.version >= SINCE.electionFences ? ['lock', 'election'] : ['lock']
       if (kinds.every((kind) => this.#queue(kind, lock)[0]?.token !== token)) throw new Rejection('fenced')
     }
+  }
+
+  #perform(command: Command): CommandResult {
     switch (command.op) {
       case 'put':
       case 'delete':
       case 'append':
+      case 'touch':
       case 'add': {
-        const currentRevision = this.live.get(command.key)?.modRevision ?? 0
+        const currentRevision = this.#visible.get(command.key)?.modRevision ?? 0
         if (!isMet(command.condition, currentRevision))
           return { kind: 'precondition-failed', revision: this.revision, currentRevision }
         return this.#operation(command) as CommandResult
@@ -213,22 +266,14 @@ export class Model {
         }
       }
       case 'delete-range': {
-        const keys = keysIn(this.live, operation.range)
+        const keys = keysIn(this.#visible, operation.range)
         for (const key of keys) this.#change(key, undefined)
         return { kind: 'deleted', revision: this.revision, count: keys.length, previous: undefined }
       }
-      case 'add': {
-        const current = this.live.get(operation.key)
-        const stored = current === undefined ? '0' : asText(current.value)
-        const text = this.state.version >= 8 ? (/^(.*)\r?\n$/.exec(stored)?.[1] ?? stored) : stored
-        if (!/^-?\d{1,19}$/.test(text) || BigInt(text).toString() !== text) throw new Rejection('not-a-number')
-        const value = BigInt(text) + operation.by
-        if (BigInt.asIntN(64, value) !== value || BigInt.asIntN(64, BigInt(text)) !== BigInt(text))
-          throw new Rejection('not-a-number')
-        const content = { contentType: current?.contentType ?? '', lease: current?.lease ?? '' }
-        this.#change(operation.key, { value: Buffer.from(String(value)), ...content })
-        return { kind: 'added', revision: this.revision, value }
-      }
+      case 'add':
+        return this.#add(operation)
+      case 'touch':
+        return this.#touch(operation)
       case 'append': {
         const current = this.live.get(operation.key)
         const value = Buffer.concat([current?.value ?? Buffer.alloc(0), operation.value])
@@ -236,15 +281,19 @@ export class Model {
         return { kind: 'put', revision: this.revision, isCreated: current === undefined, previous: undefined }
       }
       case 'get':
-        return getIn(this.live, this.revision, operation)
+        // Only the count of a range includes overdue keys.
+        return getIn(
+          operation.countOnly && singleKeyOf(operation.range) === undefined ? this.live : this.#visible,
+          this.revision,
+          operation,
+        )
       case 'find':
-        return findIn(this.live, this.revision, operation)
+        return findIn(this.#visible, this.revision, operation)
       case 'revise': {
         const current = this.live.get(operation.key)
         if (current === undefined) throw new Rejection('key-missing')
         const { newValue, newLease, wantsPrevious } = operation
-        if (newLease !== undefined && newLease !== '' && !this.state.leases.has(newLease))
-          throw new Rejection('lease-not-found')
+        if (newLease !== undefined && newLease !== '') this.#lease(newLease)
         const kept = newValue === undefined ? current : { value: newValue, contentType: '' }
         this.#change(operation.key, { ...kept, lease: newLease ?? current.lease })
         return { kind: 'put', revision: this.revision, isCreated: false, previous: wantsPrevious ? current : undefined }
@@ -262,7 +311,7 @@ export class Model {
 
   /** All comparisons, including those of nested transactions, see the state before the outermost transaction. */
   #decide(txn: TxnCommand): void {
-    const succeeded = txn.compares.every((compare) => holds(compare, this.live))
+    const succeeded = txn.compares.every((compare) => holds(compare, this.#visible))
     this.#decided.set(txn, succeeded)
     for (const inner of succeeded ? txn.success : txn.failure) if (inner.op === 'txn') this.#decide(inner)
   }
@@ -270,29 +319,65 @@ export class Model {
   #put(command: PutCommand): TxnOperationResult {
     const { key, value, contentType, ttlMs } = command
     let lease = command.lease ?? ''
-    if (lease !== '' && !this.state.leases.has(lease)) throw new Rejection('lease-not-found')
-    if (ttlMs !== undefined && this.#versionBeforeEntry >= 10 && ttlMs > KV_LIMITS.memoryTtlMsMax) {
-      do lease = timerId(++this.#lastTimer)
-      while (this.state.leases.has(lease))
-      const timer = { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: true, isTimer: true }
-      this.state.leases = new Map(this.state.leases).set(lease, timer)
-    } else if (ttlMs !== undefined) {
+    if (lease !== '') this.#lease(lease)
+    if (command.keepsTtl === true) {
+      if (!this.live.has(key)) throw new Rejection('key-missing')
+      lease = this.live.get(key)!.lease
+    } else if (ttlMs !== undefined && this.#isTimerTtl(ttlMs)) lease = this.#newTtl(ttlMs)
+    else if (ttlMs !== undefined) {
       lease = this.live.get(key)?.lease ?? ''
       const held = this.state.leases.get(lease)
       const isShared = [...this.live.values()].some((entry) => entry.lease === lease && entry.key !== key)
       const isChanged = this.state.version >= 8 && asText(this.live.get(key)?.value ?? '') !== asText(value)
       const isSame = held?.isPrivate === true && held.ttlMs === ttlMs && !isChanged
-      if (this.#versionBeforeEntry < 7 || !isSame || isShared) {
-        do lease = privateLeaseId(this.#index, this.#privateLeases++)
-        while (this.state.leases.has(lease))
-      }
-      const expiresAtMs = this.#nowMs + ttlMs
-      this.state.leases = new Map(this.state.leases).set(lease, { ttlMs, expiresAtMs, isPrivate: true })
+      if (this.#versionBeforeEntry < 7 || !isSame || isShared) lease = this.#newTtl(ttlMs)
+      else this.#setExpiry(lease, this.#nowMs + ttlMs)
     }
     const previous = this.live.get(key)
     this.#change(key, { value, contentType, lease })
     const isCreated = previous === undefined
     return { kind: 'put', revision: this.revision, isCreated, previous: command.wantsPrevious ? previous : undefined }
+  }
+
+  #isTimerTtl = (ttlMs: number): boolean => this.#versionBeforeEntry >= 10 && ttlMs > KV_LIMITS.memoryTtlMsMax
+
+  /** Creates a private lease, and returns its id. */
+  #newTtl(ttlMs: number): string {
+    const isTimer = this.#isTimerTtl(ttlMs)
+    let id: string
+    do id = isTimer ? timerId(++this.#lastTimer) : privateLeaseId(this.#index, this.#privateLeases++)
+    while (this.state.leases.has(id))
+    const lease = { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: true, ...(isTimer && { isTimer }) }
+    this.state.leases = new Map(this.state.leases).set(id, lease)
+    return id
+  }
+
+  #add({ key, by, min, max, ttlMs }: AddCommand): TxnOperationResult {
+    const current = this.live.get(key)
+    const stored = current === undefined ? '0' : asText(current.value)
+    const text = this.state.version >= 8 ? (/^(.*)\r?\n$/.exec(stored)?.[1] ?? stored) : stored
+    if (!/^-?\d{1,19}$/.test(text) || BigInt.asIntN(64, BigInt(text)).toString() !== text)
+      throw new Rejection('not-a-number')
+    const value = BigInt(text) + by
+    if ((min !== undefined && value < min) || (max !== undefined && value > max))
+      throw new Rejection('out-of-bounds', { key, value: BigInt(text), ttlMs: this.#remainingMs(current) })
+    if (BigInt.asIntN(64, value) !== value) throw new Rejection('not-a-number')
+    const lease = current?.lease ?? (ttlMs === undefined ? '' : this.#newTtl(ttlMs))
+    this.#change(key, { value: Buffer.from(String(value)), contentType: current?.contentType ?? '', lease })
+    return { kind: 'added', revision: this.revision, value, ttlMs: this.#remainingMs(this.live.get(key)) }
+  }
+
+  #touch({ key, newTtlMs }: TouchCommand): TxnOperationResult {
+    const current = this.#visible.has(key) ? this.live.get(key) : undefined
+    if (current === undefined) return { kind: 'touched', revision: this.revision, isFound: false }
+    if (newTtlMs === undefined && current.lease !== '') {
+      const { isPrivate, ttlMs } = this.#lease(current.lease)
+      const isShared = [...this.live.values()].some((other) => other !== current && other.lease === current.lease)
+      if (!isPrivate || isShared) throw new Rejection('shared-lease')
+      this.#setExpiry(current.lease, this.#nowMs + ttlMs)
+    } else if (newTtlMs !== undefined && (newTtlMs < Infinity || current.lease !== ''))
+      this.#change(key, { ...current, lease: newTtlMs < Infinity ? this.#newTtl(newTtlMs) : '' })
+    return { kind: 'touched', revision: this.revision, isFound: true }
   }
 
   /** `ended` is the lease whose removal deletes the key. */
@@ -329,6 +414,7 @@ export class Model {
           | 'delete-range'
           | 'add'
           | 'append'
+          | 'touch'
           | 'txn'
           | 'compact'
           | 'purge'
@@ -397,7 +483,7 @@ export class Model {
       if (!isHeld && waitMs === 0) throw new Rejection('locked')
       this.#grant(lease, ttlMs, isHeld ? ttlMs : waitMs + ttlMs)
       const token = ++state.lastToken
-      const isRenewed = waitMs === 1 && state.version >= 7
+      const isRenewed = waitMs === 1 && this.#versionBeforeEntry >= 7
       const silentAtMs = isRenewed && !isHeld && command.mustClaim === true ? this.#nowMs + 15_001 : undefined
       state.places = [
         ...state.places,
@@ -423,7 +509,7 @@ export class Model {
   #beginLife(command: Extract<Command, { op: 'begin-life' }>): CommandResult {
     for (const [id, { ttlMs }] of [...this.state.leases].sort(([a], [b]) => (a < b ? -1 : 1)))
       if ([...this.state.places, ...this.state.passedOver].some((place) => place.lease === id)) this.#end(id)
-      else this.#setExpiry(id, this.#nowMs + ttlMs)
+      else if (this.#versionBeforeEntry < 11 || !this.timers.has(id)) this.#setExpiry(id, this.#nowMs + ttlMs)
     if (this.#versionBeforeEntry >= 10) this.#lastTimer = Math.max(this.#lastTimer, Math.floor(command.token / 8))
     history.leap(this.state, command)
     this.#retained[this.revision] = this.live
@@ -498,9 +584,9 @@ export class Model {
     void (this.state.places = this.state.places.map((place) =>
       place.lease === id ? Object.assign({}, place, { silentAtMs }) : place,
     ))
-  #lease = (id: string): ModelLease => leaseIn(this.state, id)
+  #lease = (id: string): ModelLease => leaseIn(this.state, this.#overdue.has(id) ? '' : id)
   #setExpiry = (id: string, expiresAtMs: number): void =>
-    void (this.state.leases = new Map(this.state.leases).set(id, { ...this.#lease(id), expiresAtMs }))
+    void (this.state.leases = new Map(this.state.leases).set(id, { ...leaseIn(this.state, id), expiresAtMs }))
 
   #grant(id: string, ttlMs: number, livesMs: number): void {
     if (this.state.leases.has(id)) throw new Rejection('lease-exists')

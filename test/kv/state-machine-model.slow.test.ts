@@ -68,23 +68,33 @@ const crowdedLog = fc
     }),
   )
 
-/** Raises the version to 10 in the first entry, whose keys still get leases in memory. */
+/**
+ * Raises the version to 10 in the first entry, whose keys still get leases in memory. Most logs then raise it to 11 in
+ * the middle of an entry, often with keys that are already overdue.
+ */
 const timedLog = fc
-  .array(
-    fc.record<Step>({
-      commands: fc.array(timedCommand, { minLength: 1, maxLength: 5 }),
-      elapsedMs: fc.constantFrom(0, 0, 1, 5_000, 10_000, 10_001),
-      due: fc.constantFrom('nowhere', 'first', 'last'),
-      isRestarting: fc.boolean(),
-    }),
-    { minLength: 8, maxLength: 16 },
+  .tuple(
+    fc.nat({ max: 8 }),
+    fc.array(
+      fc.record<Step>({
+        commands: fc.array(timedCommand, { minLength: 1, maxLength: 5 }),
+        elapsedMs: fc.constantFrom(0, 0, 1, 5_000, 10_000, 10_001),
+        due: fc.constantFrom('nowhere', 'nowhere', 'nowhere', 'first', 'last'),
+        isRestarting: fc.boolean(),
+      }),
+      { minLength: 8, maxLength: 16 },
+    ),
   )
-  .map((steps) => {
-    const commands = steps[0]!.commands.toSpliced(0, 0, { op: 'raise-version', version: 10 })
-    return steps.with(0, Object.assign({}, steps[0], { commands }))
-  })
+  .map(([raisedAt, steps]) =>
+    steps.map((step, at): Step => {
+      const commands = [...step.commands]
+      if (at === raisedAt) commands.splice(1, 0, { op: 'raise-version', version: 11 })
+      if (at === 0) commands.unshift({ op: 'raise-version', version: 10 })
+      return Object.assign({}, step, { commands })
+    }),
+  )
 
-const log = fc.oneof(mixedLog, crowdedLog, timedLog)
+const log = fc.oneof(mixedLog, crowdedLog, timedLog, timedLog)
 
 /** A replayed result is decoded from bytes, so the array type of its values must not matter. */
 const asDecoded = (result: CommandResult): CommandResult => decodeResult(encodeResult(result))
@@ -191,10 +201,18 @@ function expectSide(replica: Replica, model: Model): void {
 
 const counters = (meta: KvMeta): KvMeta => ({ ...meta, index: 0, term: 0 })
 
-/** Private lease ids, purge results and the order of idempotency keys depend on the log index. */
+/**
+ * Private lease ids, purge results and the order of idempotency keys depend on the log index, and a restore on the
+ * version before its entry.
+ */
 function isIndependent(command: Command): boolean {
   const text = JSON.stringify(command, (_key, value: unknown) => (typeof value === 'bigint' ? String(value) : value))
-  return command.op !== 'purge' && !text.includes('"ttlMs"') && !('dedup' in command && command.dedup?.kind === 'key')
+  return (
+    command.op !== 'purge' &&
+    command.op !== 'begin-life' &&
+    !/ttlMs"/i.test(text) &&
+    !('dedup' in command && command.dedup?.kind === 'key')
+  )
 }
 
 describe('a random log', () => {

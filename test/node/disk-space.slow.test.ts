@@ -1,6 +1,7 @@
 // Low disk space on one or all members: which member leads, which writes are rejected, and with what error.
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
+import { SINCE } from '../../src/api/replay-rules.ts'
 import { SpaceGuard } from '../../src/node/writes/space-guard.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
@@ -166,6 +167,27 @@ describe('a cluster in which too many members are low on disk space', () => {
     await cluster.advance(3_000)
     for (const name of allNames()) await cluster.mustPut(name, 'more', 'v')
   })
+
+  it.each([20_000, 300_000])(
+    'a key with a TTL of %i ms is gone on time, although its deletion waits',
+    async (ttlMs) => {
+      cluster = await MemoryCluster.started(3)
+      await cluster.advance(1_000)
+      await cluster.settled(cluster.node('n1').raiseClusterVersion(SINCE.overdueKeys, []))
+      const put = { op: 'put', key: 'k', value: Buffer.from('v'), contentType: '', ttlMs, wantsPrevious: false }
+      const { revision } = await cluster.must('n1', { ...put, condition: REMOVE.condition })
+      free(CRITICAL, ...allNames())
+      await cluster.advance(ttlMs - 1_000)
+      for (const name of allNames()) expect(await cluster.mustGet(name, 'k')).toBe('v')
+      await cluster.advance(6_000)
+      for (const name of allNames())
+        expect(await cluster.answer(cluster.read(name, 'k'))).toMatchObject({ entry: undefined, revision })
+      const touch = { op: 'touch', key: 'k', condition: REMOVE.condition }
+      expect(await cluster.must('n1', touch)).toEqual({ kind: 'touched', revision, isFound: false })
+      free(ROOM, ...allNames())
+      await cluster.until(() => cluster.node('n1').nodeInfo().revision === revision + 1)
+    },
+  )
 
   it('accepts deletes below half of the reserve while one member has enough space to lead', async () => {
     cluster = await MemoryCluster.started(3)

@@ -25,7 +25,11 @@ async function list({ count, valueBytes = 0, readMs = 0, timeoutMs = 5_000 }, re
     return { items, rest: first + length < count ? { from: nameOf(first + length), to: undefined } : undefined }
   }
   store.openView = () => ({ ...view, list: read })
-  const port = { store, fail: (error) => expect.unreachable(String(error)) }
+  const port = {
+    store,
+    coordination: { timerTotals: { count: 0 } },
+    fail: (error) => expect.unreachable(String(error)),
+  }
   const listings = new Listings(clock, port, { confirm: (_, done) => done({ revision: 1 }) })
   const page = await new Promise((resolve) => listings.list({ range: ALL_KEYS, ...request }, { timeoutMs }, resolve))
   const { length } = page.items

@@ -34,6 +34,7 @@ const EVERYTHING: ListRequest = {
 
 class Bench implements PinPort {
   readonly clock = new VirtualClock()
+  readonly coordination = { timerTotals: { count: 0 } }
   state = new FakeHistory()
   rejection: QuorateError | undefined
   isHolding = false

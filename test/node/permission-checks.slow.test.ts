@@ -150,7 +150,12 @@ describe('a renewal', () => {
   it.each([
     ['a key that it may not write', () => asShop({ ...put('a'), ttlMs: 60_000 }), [{ needs: 'write', on: 'a' }]],
     ['a key that it may write', () => asShop({ ...put('b'), ttlMs: 60_000 }), []],
-    ["another account's key", () => asAdmin({ ...put('b'), ttlMs: 60_000 }), [{ needs: 'cluster', on: 'admin' }]],
+    ["another account's key", () => asAdmin({ ...put('b'), ttlMs: 60_000 }), []],
+    [
+      "another account's key that it may not write",
+      () => asAdmin({ ...put('a'), ttlMs: 60_000 }),
+      [{ needs: 'write', on: 'a' }],
+    ],
   ])('of the timer of %s is reported in the same way', async (_, create, missing) => {
     await cluster.settled(cluster.node(leader).raiseClusterVersion(undefined, []))
     await change({ kind: 'mode', mode: 'permissive' })

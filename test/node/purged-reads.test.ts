@@ -45,7 +45,11 @@ it.each([undefined, false, true])('a listing with keysOnly %s never returns a pu
   const { store } = history
   const view = store.openView()
   store.openView = () => ({ ...view, purges })
-  const port = { store, fail: (error) => expect.unreachable(String(error)) }
+  const port = {
+    store,
+    coordination: { timerTotals: { count: 0 } },
+    fail: (error) => expect.unreachable(String(error)),
+  }
   const listings = new Listings(new VirtualClock(), port, { confirm: (_, done) => done({ revision: 2 }) })
   const request = { range: ALL_KEYS, limit: 10, keysOnly }
   const page = await new Promise((resolve) => listings.list(request, { timeoutMs: 5_000 }, resolve))

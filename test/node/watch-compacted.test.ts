@@ -132,7 +132,10 @@ it.each([
   [11, undefined],
 ])('a watch of %i,000 unchanged keys continues from revision %s', async (pages, next) => {
   let [taken, open] = [0, 0]
-  const items = Array.from({ length: 1_000 }, () => ({ kind: 'record', record: { at: { revision: 1 } } }))
+  const items = Array.from({ length: 1_000 }, () => ({
+    kind: 'record',
+    record: { value: Buffer.of(), at: { revision: 1 } },
+  }))
   const view = {
     purges: new PurgeIndex(),
     list: async () => ({ items, rest: ++taken < pages ? ALL_KEYS : undefined }),

@@ -16,7 +16,7 @@ export class WatchFixture implements WatchPort {
   freshAtMs: number | undefined
   canServe = true
   readonly leasedKeys = new Set<string>()
-  readonly coordination = { hasGrantedLease: (key: string) => this.leasedKeys.has(key) }
+  readonly coordination = { timerTotals: { count: 0 }, hasGrantedLease: (key: string) => this.leasedKeys.has(key) }
   rejection: QuorateError | undefined
   readonly failures: unknown[] = []
   readonly hub: WatchHub

@@ -94,7 +94,8 @@ export const CASES = {
       ),
     putJson: write((c, key, options) => c.putJson(key, [1], { ...options, prev: true })),
     delete: write((c, key, options) => c.delete(key, { ...options, prev: true })),
-    add: write((c, key, options) => c.add(key, 2, options)),
+    add: write((c, key, options) => c.add(key, 2, { ...options, max: 10 })),
+    touch: write((c, key, options) => c.touch(key, { ...options, ttlMs: 600_000 })),
     append: write((c, key, options) => c.append(key, '0', options)),
     list: (c, p, revision) =>
       each(
@@ -233,6 +234,7 @@ export const CASES = {
     putJson: step((key) => op.putJson(key, 1, { prev: true })),
     delete: step((key) => op.delete(key, { prev: true })),
     add: step((key) => op.add(key, 1)),
+    touch: step((key) => op.touch(key)),
     append: step((key) => op.append(key, '0')),
     get: step((key) => op.get(key)),
     getJson: step((key) => op.getJson(key)),
@@ -277,6 +279,7 @@ export const CASES = {
     put: inTransaction((tx, key) => (tx.put(key, BYTES), tx.get(key))),
     putJson: inTransaction((tx, key) => (tx.putJson(key, 1), tx.get(key))),
     delete: inTransaction((tx, key) => (tx.delete(key), tx.get(key))),
+    touch: inTransaction((tx, key) => tx.touch(key)),
     add: inTransaction((tx, key) => tx.add(key, 2)),
   },
   Entry: {

@@ -66,25 +66,69 @@ describe('the election', () => {
   })
 })
 
-/** In real time, a busy machine could exceed the recipe's timeout. */
-const startLimiter = () => start(compileRecipe('rate-limiter', 'isAllowed', functionsOf), {}, { realTime: false })
+describe('the logins', () => {
+  const recipe = compileRecipe('logins', 'logIn, authenticate, updateLogin, logOutEverywhere', definitionsOf)
+  const LIGHT = { theme: 'light' }
 
-test('the rate limiter admits exactly its limit of overlapping calls in each window', async () => {
-  const { cluster, anna, ben } = await startLimiter()
-  for (let window = 0; window < 2; window++) {
-    const calls = [anna, ben].flatMap(({ isAllowed }) => Array.from({ length: 10 }, () => isAllowed('u', 3, 600_000)))
-    expect((await Promise.all(calls)).filter(Boolean)).toHaveLength(3)
+  test('last while any application sees requests, and not because of an update', async () => {
+    const { cluster, anna, ben } = await start(recipe)
+    const token = await anna.logIn('u', LIGHT)
+    for (const application of [ben, anna]) {
+      await cluster.advance('20m')
+      expect(await application.authenticate('u', token)).toEqual(LIGHT)
+    }
+    await cluster.advance('20m')
+    await ben.updateLogin('u', token, { theme: 'dark' })
     await cluster.advance('11m')
-  }
+    expect(await anna.authenticate('u', token)).toBeUndefined()
+  })
+
+  test.each(['u', '', 'a/b', 'ü'])('of the user %j end together, and stay ended', async (user) => {
+    const { client, anna, ben } = await start(recipe)
+    const tokens = [await anna.logIn(user, LIGHT), await ben.logIn(user, LIGHT)]
+    const others = [`${user}2`, `${user}/x`]
+    const otherTokens = await Promise.all(others.map((other) => anna.logIn(other, LIGHT)))
+    await ben.logOutEverywhere(user)
+    await expect(anna.updateLogin(user, tokens[0], LIGHT)).rejects.toMatchObject({ code: 'KEY_NOT_FOUND' })
+    for (const token of [...tokens, ...otherTokens, '']) expect(await anna.authenticate(user, token)).toBeUndefined()
+    expect(await client.count('logins/')).toBe(2)
+  })
 })
 
-test('the rate limiter delays a request only briefly during an outage', async () => {
+/** In real time, a busy machine could exceed the recipe's timeout. */
+const startLimiter = () => start(compileRecipe('rate-limit', 'retryAfter', functionsOf), {}, { realTime: false })
+
+test.each([5_000, 600_000])('the rate limit admits exactly its limit in each window of %i ms', async (windowMs) => {
+  const { cluster, anna, ben } = await startLimiter()
+  for (let window = 0; window < 2; window++) {
+    const calls = [anna, ben].flatMap(({ retryAfter }) =>
+      Array.from({ length: 10 }, () => retryAfter('u', 3, windowMs)),
+    )
+    expect((await Promise.all(calls)).filter((seconds) => seconds === 0)).toHaveLength(3)
+    await cluster.advance(windowMs - 2_500)
+    expect(await anna.retryAfter('u', 3, windowMs)).toBe(3)
+    await cluster.advance(3_000)
+  }
+  expect(await anna.retryAfter('blocked', 0, windowMs)).toBe(windowMs / 1_000)
+})
+
+test('the rate limit delays a request only briefly during an outage', async () => {
   const { cluster, anna } = await startLimiter()
   await cluster.isolate(anna.client)
   const onResult = vi.fn()
-  void anna.isAllowed('u', 3, 600_000).then(onResult)
+  void anna.retryAfter('u', 3, 600_000).then(onResult)
   await cluster.advance(300)
-  expect(onResult).toHaveBeenCalledWith(true)
+  expect(onResult).toHaveBeenCalledWith(0)
+})
+
+test('the quota grants exactly its limit, refunds below a lowered one, and removes old months', async () => {
+  const { cluster, client, anna, ben } = await start(compileRecipe('quota', 'spend', functionsOf))
+  const calls = [anna, ben].flatMap(({ spend }) => Array.from({ length: 10 }, () => spend('c', '01', 100, 1_000)))
+  expect((await Promise.all(calls)).filter(Boolean)).toHaveLength(10)
+  expect([await anna.spend('c', '01', -100, 500), await anna.spend('c', '02', -100, 500)]).toEqual([true, false])
+  expect(await textsOf(client, 'quota/')).toEqual({ '01/c': '900' })
+  await cluster.advance('63d')
+  expect(await client.count('quota/')).toBe(0)
 })
 
 test('the registry lists overlapping instances, and drops one that is lost', async () => {

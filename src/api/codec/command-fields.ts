@@ -27,6 +27,9 @@ export const FLAGS = {
   fence: 1 << 7,
 } as const
 
+/** A put cannot have both a lease and a TTL, so both flags together mean that it keeps what the key has. */
+export const KEEPS_TTL = FLAGS.lease | FLAGS.ttl
+
 // ---------------------------------------------------------------------------------------------------------- validation
 
 export function check(claim: boolean, message: string): asserts claim {
@@ -136,9 +139,10 @@ export const value = field<Uint8Array>(
 )
 export const wantsPrevious = bit(FLAGS.wantsPrevious)
 export const range = field<KeyRange>(e.encodeRange, e.decodeRange, checkRange)
-export const int64 = field<bigint>(e.encodeInt64, e.decodeInt64, (number) =>
-  check(e.isInt64(number), `the number to add must be a 64-bit integer, not ${number}`),
-)
+export const int64 = (what: string): LayoutField<bigint> =>
+  field<bigint>(e.encodeInt64, e.decodeInt64, (number) => {
+    if (!e.isInt64(number)) throw new DecodeError(`${what} must be a 64-bit integer, not ${number}`)
+  })
 export const revision = number('a revision', (value) =>
   check(isNatural(value), `the revision must be an integer of 0 or more, not ${value}`),
 )
@@ -166,20 +170,30 @@ export const leaseOfKey: LayoutField<LeaseId | undefined> = {
   encode(writer, id) {
     if (id !== undefined && id !== '') e.encodeId(writer, id)
   },
+  decode: (reader, flags) => ((flags & KEEPS_TTL) === FLAGS.lease ? e.decodeLease(reader) : undefined),
   check(id) {
     if (id !== undefined && id !== '') checkLease(id)
   },
 }
-const lifetime = optional(FLAGS.ttl, ttl(WIRE_LIMITS.ttlMsMax))
-/** The TTL of a put. Mutually exclusive with a lease. */
+/** The TTL of a put or of a new counter. Mutually exclusive with a lease. */
 export const ttlOfKey: LayoutField<number | undefined> = {
-  ...lifetime,
-  decode(reader, flags, depth) {
-    if ((flags & FLAGS.ttl) !== 0 && (flags & FLAGS.lease) !== 0)
-      throw new DecodeError(`a put with both a lease and a time to live, at offset ${reader.offset}`)
-    return lifetime.decode(reader, flags, depth)
-  },
+  ...optional(FLAGS.ttl, ttl(WIRE_LIMITS.ttlMsMax)),
+  decode: (reader, flags) => ((flags & KEEPS_TTL) === FLAGS.ttl ? reader.varint() : undefined),
 }
+export const keepsTtl: LayoutField<boolean | undefined> = {
+  ...bit(KEEPS_TTL),
+  flagsOf: (keeps) => (keeps === true ? KEEPS_TTL : 0),
+  decode: (_, flags) => (flags & KEEPS_TTL) === KEEPS_TTL || undefined,
+} as LayoutField<boolean | undefined>
+/** Infinity is encoded as 0. */
+export const newTtlMs = optional(
+  FLAGS.ttl,
+  field<number>(
+    (writer, ttlMs) => void writer.varint(ttlMs === Infinity ? 0 : e.natural(ttlMs, 'a time to live')),
+    (reader) => reader.varint() || Infinity,
+    (ttlMs) => ttlMs === Infinity || checkTtl(ttlMs, WIRE_LIMITS.ttlMsMax),
+  ),
+)
 
 /** A lease id, or all zeros for no lease. */
 export const maybeLease = field<LeaseId>(e.encodeMaybeLease, e.decodeMaybeLease, (id) => {

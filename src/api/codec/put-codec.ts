@@ -1,7 +1,7 @@
 // Hand-written encoders for puts and deletes, which make up nearly all commands. ../operations/key-operations.ts
 // defines the same encodings as layouts, and a test checks that the two agree.
-import { DecodeError, varintLength, type ByteReader, type ByteWriter } from '../../lib/bytes.ts'
-import { FLAGS } from './command-fields.ts'
+import { varintLength, type ByteReader, type ByteWriter } from '../../lib/bytes.ts'
+import { FLAGS, KEEPS_TTL } from './command-fields.ts'
 import type { DeleteCommand, Fence, LeaseId, DedupId, PutCommand } from '../commands.ts'
 import * as e from './primitives.ts'
 import { decodeFlags } from './layout.ts'
@@ -11,12 +11,13 @@ const PUT_FLAGS = 0xff
 const DELETE_FLAGS = OUTER_FLAGS | FLAGS.wantsPrevious
 
 export function encodePut(writer: ByteWriter, command: PutCommand): void {
-  const { contentType, lease, ttlMs } = command
+  const { contentType, lease, ttlMs, keepsTtl } = command
   writer.uint8(
     sharedFlags(command) |
       (contentType === '' ? 0 : FLAGS.contentType) |
       (hasLease(lease) ? FLAGS.lease : 0) |
-      (ttlMs === undefined ? 0 : FLAGS.ttl),
+      (ttlMs === undefined ? 0 : FLAGS.ttl) |
+      (keepsTtl === true ? KEEPS_TTL : 0),
   )
   encodeShared(writer, command)
   e.encodeContentType(writer, contentType)
@@ -78,11 +79,9 @@ export function decodePut(reader: ByteReader, depth: number): PutCommand {
   return { op: 'put', key, value, contentType, condition, wantsPrevious, ...lifetime, ...present(dedup, fence) }
 }
 
-function decodeLifetime(reader: ByteReader, flags: number): Pick<PutCommand, 'lease' | 'ttlMs'> {
+function decodeLifetime(reader: ByteReader, flags: number): Pick<PutCommand, 'lease' | 'ttlMs' | 'keepsTtl'> {
   if ((flags & FLAGS.lease) === 0) return { ttlMs: reader.varint() }
-  if ((flags & FLAGS.ttl) !== 0)
-    throw new DecodeError(`a put with both a lease and a time to live, at offset ${reader.offset}`)
-  return { lease: e.decodeLease(reader) }
+  return (flags & FLAGS.ttl) === 0 ? { lease: e.decodeLease(reader) } : { keepsTtl: true }
 }
 
 const present = (dedup: DedupId | undefined, fence: Fence | undefined): { dedup?: DedupId; fence?: Fence } => ({

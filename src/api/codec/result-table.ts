@@ -1,9 +1,9 @@
 // The result table has one row for each kind of result. result-codec.ts derives the encoding from it, and a test
 // compares it with the table in ../FORMAT.md.
 import { DecodeError, type ByteReader, type ByteWriter } from '../../lib/bytes.ts'
-import type { CommandResult, KeyEntry, RangeResult, TxnOperationResult } from '../command-results.ts'
+import type { CommandResult, CounterState, KeyEntry, RangeResult, TxnOperationResult } from '../command-results.ts'
 import * as e from './primitives.ts'
-import { bit, checkDepth, field, layout, optional, type Codec } from './layout.ts'
+import { bit, checkDepth, field, layout, optional, type Codec, type LayoutField } from './layout.ts'
 import { REJECTIONS, type RejectionReason } from '../rejections.ts'
 
 export type AnyResult = CommandResult | RangeResult
@@ -34,9 +34,41 @@ const encodeEntry = (writer: ByteWriter, entry: KeyEntry): void => {
 }
 const decodeEntry = (reader: ByteReader): KeyEntry => ({ key: e.decodeKey(reader), ...e.decodeEntryFields(reader) })
 const previous = optional(2, field<KeyEntry>(encodeEntry, decodeEntry))
-const entries = field<readonly KeyEntry[]>(
-  (writer, all) => e.encodeList(writer, all, encodeEntry),
-  (reader) => e.decodeList(reader, decodeEntry),
+
+/** The remaining TTL plus one, so that 0 can mean none. */
+const encodeTtl = (writer: ByteWriter, ttl = -1): void => void writer.varint(e.natural(ttl + 1, 'a time to live'))
+function decodeTtl(reader: ByteReader): number | undefined {
+  const stored = reader.varint()
+  return stored === 0 ? undefined : stored - 1
+}
+
+const HAS_TTLS = 2
+const hasTtls = (all: readonly KeyEntry[]): boolean => all.some((entry) => entry.ttlMs !== undefined)
+const entries: LayoutField<readonly KeyEntry[]> = {
+  ...field<readonly KeyEntry[]>(
+    (writer, all) => {
+      e.encodeList(writer, all, encodeEntry)
+      if (hasTtls(all)) for (const entry of all) encodeTtl(writer, entry.ttlMs)
+    },
+    (reader, flags) => {
+      const all = e.decodeList(reader, decodeEntry)
+      if ((flags & HAS_TTLS) === 0) return all
+      for (const entry of all) Object.assign(entry, { ttlMs: decodeTtl(reader) })
+      if (!hasTtls(all)) throw new DecodeError(`a list of times to live that is empty, before offset ${reader.offset}`)
+      return all
+    },
+  ),
+  flags: HAS_TTLS,
+  flagsOf: (all) => (hasTtls(all) ? HAS_TTLS : 0),
+}
+
+const counter = field<CounterState>(
+  (writer, { key, value, ttlMs: ttl }) => {
+    e.encodeKey(writer, key)
+    e.encodeInt64(writer, value)
+    encodeTtl(writer, ttl)
+  },
+  (reader) => ({ key: e.decodeKey(reader), value: e.decodeInt64(reader), ttlMs: decodeTtl(reader) }),
 )
 
 const REASONS = Object.keys(REJECTIONS) as RejectionReason[]
@@ -75,7 +107,15 @@ export const RESULTS = {
   added: {
     number: 2,
     usage: 'anywhere',
-    codec: layout<Of<'added'>, 'kind'>({ kind: 'added' }, { revision, value: field(e.encodeInt64, e.decodeInt64) }),
+    codec: layout<Of<'added'>, 'kind'>(
+      { kind: 'added' },
+      { revision, value: field(e.encodeInt64, e.decodeInt64), ttlMs: optional(1, ttlMs) },
+    ),
+  },
+  touched: {
+    number: 22,
+    usage: 'anywhere',
+    codec: layout<Of<'touched'>, 'kind'>({ kind: 'touched' }, { revision, isFound: flag }),
   },
   range: {
     number: 3,
@@ -98,7 +138,7 @@ export const RESULTS = {
   refused: {
     number: 6,
     usage: 'alone',
-    codec: layout<Of<'refused'>, 'kind'>({ kind: 'refused' }, { revision, reason }),
+    codec: layout<Of<'refused'>, 'kind'>({ kind: 'refused' }, { revision, reason, counter: optional(1, counter) }),
   },
   compacted: { number: 7, usage: 'alone', codec: layout<Of<'compacted'>, 'kind'>({ kind: 'compacted' }, { revision }) },
   purged: {

@@ -68,6 +68,12 @@ const problem = object({
   retryAfterMs: optional(count),
   /** If the connection does not meet the TLS requirements of the node: what it lacks. */
   needs: optional(oneOf('https', 'client-certificate')),
+  /** With OUT_OF_BOUNDS: the key of the counter, or `key64` if it is not valid UTF-8. */
+  key: optional(text),
+  /** With OUT_OF_BOUNDS: the unchanged value of the counter, in decimal. */
+  value: optional(text),
+  /** With OUT_OF_BOUNDS: the remaining TTL of the counter in milliseconds, if it has one. */
+  ttlMs: optional(count),
   /** With a revert that failed partway: the number of keys that it wrote. */
   keysWritten: optional(count),
 })
@@ -94,14 +100,17 @@ export const EntryPage = object({
   prefixes64: optional(list(text)),
 })
 
-export const AddAnswer = object({ value: int64, revision })
+const counterTtlMs = optional(refined(count, { description: 'The remaining TTL of the counter, if it has one.' }))
+
+export const AddAnswer = object({ value: int64, ttlMs: counterTtlMs, revision })
 export const PutAnswer = object({ prev: orNull(Entry) })
 export const DeleteAnswer = object({ deleted, revision, prev })
 
 const stepResult = object<Record<StepName, Optional>>({
   put: optional(object({ created: flag, prev })),
   delete: optional(object({ deleted, prev })),
-  add: optional(object({ value: int64 })),
+  add: optional(object({ value: int64, ttlMs: counterTtlMs })),
+  touch: optional(object({ found: flag })),
   append: optional(object({ created: flag })),
   get: optional(object({ count, more: flag, entries: optional(list(Entry)) })),
   txn: optional({ $ref: '#/components/schemas/NestedTxnAnswer' }),

@@ -24,6 +24,7 @@ export const put = (io: DataIo, key: string, value: string, options: PutCommandO
       prev: options.prev,
       ttlMs: options.ttl,
       lease: options.lease,
+      keepTtl: options.keepTtl,
       fence: options.fence,
       note: options.note,
     }

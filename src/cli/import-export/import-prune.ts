@@ -12,6 +12,7 @@ import { keyOfString, keyString } from '../../client/entries/keys.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
+import { currentRevision } from '../shared/current-revision.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import type { ImportDiff } from './import-diff.ts'
 import { InputError, type ImportedEntry } from './import-entry.ts'
@@ -94,11 +95,10 @@ export class ImportPruner {
     })
     const { result } = this
     const { timeoutMs, signal } = this.#rules
-    const prefix = keyOfString(this.#prefix)
-    result.revision = (await this.#client.page({ prefix, limit: 1, keysOnly: true, timeoutMs, signal })).revision
+    result.revision = await currentRevision(this.#client, keyOfString(this.#prefix), { timeoutMs, signal })
     result.equal = this.#wanted.size
     let bytes = OVERHEAD_BYTES.transaction
-    await this.#compare(result.revision, (name, entry) => {
+    await this.#compare((name, entry) => {
       const wanted = this.#wanted.get(name)
       if (wanted === undefined && entry?.lease !== undefined) return this.#keep(name, entry)
       if (wanted !== undefined) result.equal--
@@ -139,20 +139,20 @@ export class ImportPruner {
 
   /** Records what other clients have changed meanwhile. A key of the file may have expired. */
   async #verify(): Promise<void> {
-    await this.#compare(undefined, (name, entry) => {
+    await this.#compare((name, entry) => {
       const wanted = this.#wanted.get(name)
       if (wanted === undefined) this.#keep(name, entry)
       else if (entry !== undefined || !wanted.hasTtl) this.result.differing.push(name)
     })
   }
 
-  /** Reads the prefix at one revision, and reports each key that differs from the file. */
-  async #compare(revision: number | undefined, differs: (name: KeyString, entry?: Entry) => void): Promise<void> {
+  /** Lists the prefix, and reports each key that differs from the file. A named revision would include expired keys. */
+  async #compare(differs: (name: KeyString, entry?: Entry) => void): Promise<void> {
     const { timeoutMs, signal } = this.#rules
     const missing = new Set(this.#wanted.keys())
     const progress = new ProgressLine(this.#io.stderr, { verb: 'compared', unit: 'keys', total: missing.size })
     try {
-      for await (const entry of this.#client.list({ prefix: keyOfString(this.#prefix), revision, timeoutMs, signal })) {
+      for await (const entry of this.#client.list({ prefix: keyOfString(this.#prefix), timeoutMs, signal })) {
         const name = keyString(entry.key)
         if (missing.delete(name)) progress.update(this.#wanted.size - missing.size)
         if (!this.#isWanted(name, entry)) differs(name, entry)

@@ -49,6 +49,7 @@ export interface NoteCommandOptions {
 export interface PutCommandOptions extends KeyOptions, NoteCommandOptions {
   readonly ttl?: number
   readonly lease?: string
+  readonly keepTtl?: true
   readonly fence?: FenceOption
   readonly value64?: true
   readonly ifRevision?: number
@@ -84,6 +85,15 @@ export interface DelCommandOptions extends KeyOptions, RangeCommandOptions, Note
 export interface AddCommandOptions extends KeyOptions, NoteCommandOptions {
   readonly ifRevision?: number
   readonly fence?: FenceOption
+}
+
+export interface TouchCommandOptions extends AddCommandOptions {
+  readonly ttl?: number
+}
+
+export interface CounterCommandOptions extends TouchCommandOptions {
+  readonly min?: bigint
+  readonly max?: bigint
 }
 
 export interface WatchCommandOptions extends KeyOptions, RangeCommandOptions {

@@ -9,11 +9,15 @@ export const recordChange = (io: DataIo): void => void changed.add(io)
 
 export const mayHaveChanged = (io: DataIo): boolean => changed.has(io)
 
-/** Awaits a write, and records it unless it was rejected. */
-export async function recorded<T>(io: DataIo, write: Promise<T>): Promise<T> {
+/** Awaits a write, and records it unless it was rejected or its result shows that it had no effect. */
+export async function recorded<T>(
+  io: DataIo,
+  write: Promise<T>,
+  hasChanged = (_result: T): boolean => true,
+): Promise<T> {
   try {
     const result = await write
-    recordChange(io)
+    if (hasChanged(result)) recordChange(io)
     return result
   } catch (error) {
     if (error instanceof Error && 'outcome' in error && error.outcome === 'unknown') recordChange(io)

@@ -54,7 +54,7 @@ const USAGE_CODES: ReadonlySet<string> = new Set([
 export function exitCodeOf(error: ClientError): number {
   if (error.outcome === 'unknown') return EXIT.outcomeUnknown
   if (error.code === 'ABORTED') return exitCodeOfSignal('SIGINT')
-  if (error.code === 'PRECONDITION_FAILED') return EXIT.precondition
+  if (error.code === 'PRECONDITION_FAILED' || error.code === 'OUT_OF_BOUNDS') return EXIT.precondition
   // The status of another server's response says nothing about the data.
   if (error.code === 'UNEXPECTED_ANSWER') return EXIT.unavailable
   if (error.status === 404) return EXIT.notFound
@@ -148,7 +148,8 @@ export function errorJson(error: ClientError | CommandFailure): Readonly<Record<
   const { code, message } = error
   if (!('outcome' in error)) return { code, message, outcome: 'not-applied', retryable: false }
   const { outcome, retryable, status, attempts, details } = error
-  return { ...details, code, message, outcome, retryable, ...(status === undefined ? {} : { status }), attempts }
+  const fields = JSON.parse(JSON.stringify(details)) as object
+  return { ...fields, code, message, outcome, retryable, ...(status === undefined ? {} : { status }), attempts }
 }
 
 /** Formats an entry as the HTTP API does: bytes are text if they are valid UTF-8, and base64url otherwise. */

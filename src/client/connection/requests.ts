@@ -1,4 +1,5 @@
 // Describes the client's HTTP requests as plain data: path, headers, body and response parser.
+import { CURRENT_HEADER } from '../../api/headers.ts'
 import { formatStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import {
@@ -57,6 +58,9 @@ export interface ClientRequest<T> {
 }
 
 const NO_HEADERS: Readonly<Record<string, string>> = {}
+
+/** For a read at a revision that continues a read of the current state. */
+export const CURRENT_HEADERS = { [CURRENT_HEADER.toLowerCase()]: 'true' }
 
 export function getRequest(key: Key, options: GetOptions): ClientRequest<GetResult | undefined> {
   const query = freshness(options)

@@ -61,8 +61,8 @@ export class ClientError extends Error {
   /** HTTP status of the last response, if any. */
   readonly status: number | undefined
   /**
-   * Additional fields, such as `currentRevision` or `reason` for a rejected write, `issues` for INVALID_VALUE, and
-   * `limit` if a node responded with OVERLOADED.
+   * Additional fields, such as `currentRevision` or `reason` for a rejected write, `issues` for INVALID_VALUE,
+   * `key`, `value` and `ttlMs` for OUT_OF_BOUNDS, and `limit` if a node responded with OVERLOADED.
    */
   readonly details: Readonly<Record<string, unknown>>
   /** Number of requests sent. 0 if the call failed before the first one. */

@@ -17,6 +17,8 @@ export interface AddResult {
   readonly value: bigint
   /** Store revision of this write, which is also the key's new `revision`. */
   readonly revision: number
+  /** Remaining TTL of the counter in milliseconds, if it has one. */
+  readonly ttlMs?: number | undefined
 }
 
 /** The result of `op.range`. */
@@ -50,7 +52,13 @@ export function deleteRangeResult(result: AnyResult): DeleteRangeResult {
 
 export function addResult(result: AnyResult): AddResult {
   if (result.kind !== 'added') throw unexpectedResultError('add', result)
-  return { value: result.value, revision: result.revision }
+  const { value, revision, ttlMs } = result
+  return ttlMs === undefined ? { value, revision } : { value, revision, ttlMs }
+}
+
+export function touchResult(result: AnyResult): boolean {
+  if (result.kind !== 'touched') throw unexpectedResultError('touch', result)
+  return result.isFound
 }
 
 export const rangeResult = ({ entries, count, isMore }: RangeResult, key?: Key): RangeAnswer => ({

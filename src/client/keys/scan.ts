@@ -1,6 +1,7 @@
 // Streams a whole range over one connection. The node pins one revision for the scan, so compaction does not affect it.
 // If the connection breaks, the scan resumes at the same revision, provided that it has not been compacted.
 import { keyToBytes } from '../../lib/bytes.ts'
+import { CURRENT_HEADERS } from '../connection/requests.ts'
 import { storeRevision } from '../connection/responses.ts'
 import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
 import { rangeOf } from '../options/commands.ts'
@@ -50,26 +51,27 @@ export class Scan implements AsyncIterable<Entry> {
   }
 
   async *#read(supervisor: Supervisor): AsyncGenerator<Entry, void> {
-    const logger = this.#options.revision === undefined ? logRead(this.#core) : undefined
+    const isCurrent = this.#options.revision === undefined
+    const logger = isCurrent ? logRead(this.#core) : undefined
     const request = {
       path: '/v1/kv',
       query: this.#query(),
       silenceMsMax: SILENCE_MS_MAX,
+      ...(isCurrent && { headers: CURRENT_HEADERS }),
       onHead: (head: Parameters<typeof storeRevision>[0]) => {
         if (this.#store.advance(head) && this.#last !== undefined) throw storeReplaced('scan')
         if (this.#last === undefined) this.#revision = this.#options.revision ?? storeRevision(head)
         logger?.addRange(rangeOf(this.#options), this.#revision ?? 0)
       },
     }
-    /** True if the next entry duplicates the last one from the previous connection. */
-    let isRepeated = this.#last !== undefined
+    /** A resumed scan starts with the last key of the previous connection, unless that key has expired. */
+    let repeated = this.#last && keyString(this.#last.key)
     for await (const document of readDocuments(supervisor, request)) {
-      if (isRepeated) {
-        isRepeated = false
-        continue
-      }
       const entry = entryOfJson(document)
       if (entry === undefined) throw unreadable()
+      const isRepeated = repeated !== undefined && repeated === keyString(entry.key)
+      repeated = undefined
+      if (isRepeated) continue
       supervisor.markLive()
       logger?.addKey(keyString(entry.key), entry)
       this.#last = entry

@@ -34,7 +34,8 @@ export function keysWrittenByDocument(document: unknown, result?: unknown): KeyR
     .flatMap((name) => document[name])
     .flatMap((step, at) => {
       if (!isObject(step)) return []
-      const target = step['put'] ?? step['delete'] ?? step['add'] ?? step['append']
+      const touch = isObject(step['touch']) && 'ttl' in step['touch'] ? step['touch'] : undefined
+      const target = step['put'] ?? step['delete'] ?? step['add'] ?? step['append'] ?? touch
       if (isObject(target)) return [rangeOfTarget(target)]
       const inner: unknown = Array.isArray(results) ? results[at] : undefined
       return keysWrittenByDocument(step['txn'], isObject(inner) ? inner['txn'] : undefined)

@@ -4,7 +4,12 @@
 // a private lease, and a put creates its timer there. After each command, `settle` takes those leases out of the table
 // again. A lease stays only while several keys share it, because a timer has room for one key.
 //
+// From cluster version 11, a key whose timer is overdue counts as missing. Commands therefore fetch the expiry of each
+// key that they access (overdue-keys.ts).
+//
 // The rows are written when the entry ends, so a rejected transaction has nothing to undo here.
+import { SINCE } from '../../api/replay-rules.ts'
+import { assert } from '../../lib/assert.ts'
 import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
 import { HashSum } from '../../lib/hash.ts'
 import { rowHash } from '../digest.ts'
@@ -20,7 +25,7 @@ import {
   timerNumberOf,
   timerRow,
 } from '../tables/timer-rows.ts'
-import type { KvState, KeyTimer, TimerNumber, TimerTotals } from '../types.ts'
+import type { ApplyContext, KeyPointer, KvState, KeyTimer, TimerNumber, TimerTotals } from '../types.ts'
 import { readsOfTimers } from './read-plan.ts'
 import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 
@@ -42,8 +47,12 @@ export class EntryTimers {
   readonly #changed = new Map<TimerNumber, KeyTimer | undefined>()
   /** The timers whose leases the current command may have left in the table. */
   readonly #unsettled: TimerNumber[] = []
+  /** The expiries of fetched timers as they were before the entry. Undefined for a timer that did not exist. */
+  #storedExpiries = new Map<TimerNumber, number | undefined>()
+  readonly #context: ApplyContext
 
-  constructor(tables: CoordinationTables, state: KvState) {
+  constructor(tables: CoordinationTables, state: KvState, context: ApplyContext) {
+    this.#context = context
     this.#tables = tables
     this.#state = state
     this.#totals = tables.timerTotals
@@ -53,6 +62,61 @@ export class EntryTimers {
   /** Whether a timer with this number may have existed before the entry, so that it must be prefetched. */
   mayBeStored(number: TimerNumber): boolean {
     return number <= this.#totals.lastNumber
+  }
+
+  /** False if no key can be overdue. A timer that this entry creates cannot expire within it. */
+  get mayBeOverdue(): boolean {
+    return this.#context.currentVersion >= SINCE.overdueKeys && this.#totals.lastNumber > 0
+  }
+
+  /** Whether the key's expiry must be fetched before `isOverdue` or `expiryOf` can be called. */
+  lacksExpiry(pointer: KeyPointer | undefined): pointer is KeyPointer & { readonly timer: TimerNumber } {
+    const number = pointer?.timer
+    return number !== undefined && this.mayBeStored(number) && !this.#storedExpiries.has(number) && this.mayBeOverdue
+  }
+
+  *fetchExpiries(pointers: readonly (KeyPointer | undefined)[]): Steps<void> {
+    const numbers = pointers.filter((pointer) => this.lacksExpiry(pointer)).map(({ timer }) => timer)
+    if (numbers.length === 0) return
+    yield readsOfTimers(numbers)
+    this.keepExpiries(numbers)
+  }
+
+  /** Keeps the expiries of prefetched timers until `releaseExpiries`, because the next prefetch replaces the timers. */
+  keepExpiries(numbers: readonly TimerNumber[]): void {
+    for (const number of numbers) this.#storedExpiries.set(number, this.#expiryOf(this.#stored(number)))
+  }
+
+  releaseExpiries(): void {
+    if (this.#storedExpiries.size > 0) this.#storedExpiries = new Map()
+  }
+
+  /** Undefined unless the key has a timer on disk. A timer that the current command has loaded may expire later. */
+  expiryOf({ timer: number }: KeyPointer): number | undefined {
+    if (number === undefined) return undefined
+    if (this.#changed.has(number)) return this.#expiryOf(this.#changed.get(number))
+    assert(
+      this.#storedExpiries.has(number) || !this.mayBeStored(number) || !this.mayBeOverdue,
+      'an expiry was not fetched',
+    )
+    return this.#storedExpiries.get(number)
+  }
+
+  isOverdue(pointer: KeyPointer): boolean {
+    return this.mayBeOverdue && this.#hasPassed(this.expiryOf(pointer))
+  }
+
+  /** The same for a prefetched timer. */
+  isTimerOverdue(number: TimerNumber): boolean {
+    return this.mayBeOverdue && this.#hasPassed(this.#expiryOf(this.#find(number)))
+  }
+
+  #hasPassed(expiresAtMs = Infinity): boolean {
+    return expiresAtMs <= this.#context.clusterTimeMs
+  }
+
+  #expiryOf(timer: KeyTimer | undefined): number | undefined {
+    return timer && expiryOf(timer, this.#totals)
   }
 
   /** Puts the lease of a prefetched timer into the table, if it exists. Call it before the command changes a key. */
@@ -109,10 +173,13 @@ export class EntryTimers {
     return undefined
   }
 
-  /** Restarts every TTL, and skips the numbers that the lost cluster may have given to other keys. */
-  restore(nowMs: number, firstNumber: TimerNumber): void {
+  /**
+   * Skips the numbers that the lost cluster may have given to other keys. At cluster version 10, restarts every TTL.
+   */
+  restore(firstNumber: TimerNumber): void {
+    const { clusterVersion, clusterTimeMs } = this.#context
     this.#lastNumber = Math.max(this.#lastNumber, firstNumber)
-    this.#totals = { ...this.#totals, restoredAtMs: nowMs }
+    if (clusterVersion < SINCE.overdueKeys) this.#totals = { ...this.#totals, restoredAtMs: clusterTimeMs }
   }
 
   get isChanged(): boolean {

@@ -6,16 +6,21 @@ import type { LeaseId, TxnCommand } from '../../api/commands.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { CoordinationTables } from '../tables/coordination-tables.ts'
-import type { KvMeta, KvState } from '../types.ts'
+import type { KeyPointer, KvMeta, KvState } from '../types.ts'
 import { CommandAuthorizer } from './command-authorizer.ts'
 import { EntryTimers } from './entry-timers.ts'
 import { KeyCommands } from './key-commands.ts'
-import { KeyWriter } from './key-writer.ts'
+import { KeyWriter, type FoundKey } from './key-writer.ts'
 import { TxnPlan } from './txn-plan.ts'
 import { TxnExecution } from './txn.ts'
 import type { Steps } from './slices.ts'
 
-type StateWithLeases = KvState & { leaseOf(key: KeyString): LeaseId }
+interface StateWithLeases extends KvState {
+  leaseOf(key: KeyString): LeaseId
+  hasExpired(pointer: KeyPointer): boolean
+  /** The key's record must have been read. */
+  remainingMsOf(pointer: KeyPointer): number | undefined
+}
 
 /** The caller checks the fence and the permissions. `nameBytesMax` has the meaning of `AwaitedBytes`. */
 export function* executeReadOnly(
@@ -36,7 +41,7 @@ export function* executeReadOnly(
 
 const NO_TABLES = new CoordinationTables([])
 
-/** Takes leases from the snapshot, because the node's tables continue to change. */
+/** Takes leases and expiries from the snapshot, because the node's tables continue to change. */
 class SnapshotCommands extends KeyCommands {
   readonly #state: StateWithLeases
 
@@ -44,12 +49,20 @@ class SnapshotCommands extends KeyCommands {
     const { index, clusterTimeMs, clusterVersion } = meta
     const context = { index, clusterTimeMs, clusterVersion, currentVersion: clusterVersion }
     const authorizer = new CommandAuthorizer(NO_TABLES.auth, clusterVersion)
-    const timers = new EntryTimers(NO_TABLES, state)
+    const timers = new EntryTimers(NO_TABLES, state, context)
     super(new KeyWriter(meta, state, timers), NO_TABLES.leaseTable, timers, context, authorizer)
     this.#state = state
   }
 
   override leaseOf(key: KeyString): LeaseId {
     return this.#state.leaseOf(key)
+  }
+
+  override isOverdue({ current }: FoundKey): boolean {
+    return this.#state.hasExpired(current)
+  }
+
+  override remainingMsOf({ current }: FoundKey): number | undefined {
+    return this.#state.remainingMsOf(current)
   }
 }

@@ -60,7 +60,7 @@ export class TxnPlan {
   constructor(commands: KeyCommands, state: KvState) {
     this.#commands = commands
     this.#state = state
-    this.reads = new TxnReads(state, commands.keys)
+    this.reads = new TxnReads(state, commands)
   }
 
   /** The chosen branch of the transaction, or of one nested in a chosen branch. */
@@ -99,7 +99,7 @@ export class TxnPlan {
     this.#round = newRound()
     if (pointers.length > 0) yield* this.reads.fetch(pointers, records)
     for (const reader of singles) {
-      const found = this.#commands.keys.found(reader.range.from)
+      const found = this.reads.withoutOverdue(this.#commands.keys.found(reader.range.from))
       if ('op' in reader) this.#slices.set(reader, [found])
       else this.#compare(reader, found, found.length)
     }
@@ -124,7 +124,7 @@ export class TxnPlan {
     return count
   }
 
-  /** Reads a range, and the records of keys that the transaction does not delete first. Returns the number of keys. */
+  /** Reads a range, and the records of keys that the transaction does not delete first. Returns the keys read. */
   *#scan({ reader, records, gone }: RangeScan, keysMax: number): Steps<number> {
     const { reads } = this
     const { range } = reader
@@ -132,7 +132,8 @@ export class TxnPlan {
     let matches: readonly FoundKey[] = []
     let [count, recordsLeft] = [0, records]
     const compare = this.#compare.bind(this)
-    const slices = yield* reads.scan({ range, reverse: isReverse(reader), keysMax }, function* (found) {
+    const whole = { range, reverse: isReverse(reader), keysMax }
+    const { slices, scanned } = yield* reads.scan(whole, this.#keysLeft + 1, function* (found) {
       count += found.length
       const left = recordsLeft === 0 ? [] : found.filter(({ key }) => !gone.some((deleted) => isInRange(deleted, key)))
       if (find !== undefined) matches = firstMatches(find, [...matches, ...left], records, reads)
@@ -140,11 +141,12 @@ export class TxnPlan {
         yield* reads.load(left.slice(0, recordsLeft))
         recordsLeft = Math.max(0, recordsLeft - left.length)
       }
-      if ('target' in reader) compare(reader, found, count)
+      if ('target' in reader && count > 0) compare(reader, found, count)
     })
+    if ('target' in reader && count === 0) compare(reader, [], 0)
     yield* reads.load(matches)
     if ('op' in reader) this.#slices.set(reader, slices)
-    return count
+    return scanned
   }
 
   /** Evaluates a comparison for one slice. `count` includes the keys of earlier slices. */

@@ -6,6 +6,7 @@ import { present } from '../../lib/assert.ts'
 import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import type { KeyRecord, KvState, RangeRead } from '../types.ts'
+import type { KeyCommands } from './key-commands.ts'
 import { changeIdOf, type FoundKey, type KeyWriter } from './key-writer.ts'
 import { recordBytesOf } from './read-plan.ts'
 import { KEPT_NAME_BYTES_MAX, KEYS_PER_SLICE, type Steps } from './slices.ts'
@@ -17,15 +18,17 @@ type Content = Pick<KeyEntry, 'value' | 'contentType' | 'lease'>
 
 export class TxnReads {
   readonly #state: KvState
+  readonly #commands: KeyCommands
   readonly #keys: KeyWriter
   /** The loaded records without their names, by `changeIdOf`. */
   readonly #contents = new Map<string, Content>()
   #nameBytes = 0
   #valueBytesLeft: number = KV_LIMITS.txnReadBytesMax
 
-  constructor(state: KvState, keys: KeyWriter) {
+  constructor(state: KvState, commands: KeyCommands) {
     this.#state = state
-    this.#keys = keys
+    this.#commands = commands
+    this.#keys = commands.keys
   }
 
   /** True once names are no longer kept. From then on, reading a slice releases everything that was prefetched. */
@@ -38,16 +41,29 @@ export class TxnReads {
     return this.#valueBytesLeft < 0
   }
 
-  /** Reads a range for the first time, and passes each slice to `visit`. */
-  *scan(whole: RangeRead, visit: (found: readonly FoundKey[]) => Steps<void>): Steps<RangeSlice[]> {
+  /**
+   * Reads a range for the first time, until it has found `whole.keysMax` keys or read `scannedMax`, which includes the
+   * overdue ones. Passes the other keys of each slice to `visit`. Returns the slices, and the number of keys in them.
+   */
+  *scan(
+    whole: RangeRead,
+    scannedMax: number,
+    visit: (found: readonly FoundKey[]) => Steps<void>,
+  ): Steps<{ readonly slices: RangeSlice[]; readonly scanned: number }> {
     const slices: RangeSlice[] = []
-    for (let { range, keysMax } = whole; ; keysMax -= KEYS_PER_SLICE) {
-      const read = { range, reverse: whole.reverse, keysMax: Math.min(keysMax, KEYS_PER_SLICE) }
+    for (let [range, scanned, overdue] = [whole.range, 0, 0]; ;) {
+      // The slices grow, because overdue keys may be followed by many more.
+      const keysMax = Math.min(whole.keysMax + 2 * overdue - scanned, scannedMax - scanned, KEYS_PER_SLICE)
+      const read = { range, reverse: whole.reverse, keysMax }
       const found = yield* this.keysOf(read)
       for (const { key } of found) this.#nameBytes += key.length
       slices.push(this.isLarge ? read : found)
-      yield* visit(found)
-      if (found.length < KEYS_PER_SLICE || found.length === keysMax) return slices
+      const live = this.withoutOverdue(found)
+      scanned += found.length
+      overdue += found.length - live.length
+      yield* visit(live)
+      if (found.length < keysMax || scanned - overdue >= whole.keysMax || scanned === scannedMax)
+        return { slices, scanned }
       range = restAfter(found.at(-1)!.key, read)
       yield 'pause'
     }
@@ -57,7 +73,13 @@ export class TxnReads {
     if (Array.isArray(slice)) return slice
     if (this.isLarge) this.#state.release()
     yield { pointers: [], records: [], ranges: [slice] }
-    return this.#state.keysOf(slice).map((key) => ({ key, current: this.#state.pointer(key)! }))
+    const found = this.#state.keysOf(slice).map((key) => ({ key, current: this.#state.pointer(key)! }))
+    yield* this.#commands.fetchExpiries(found)
+    return found
+  }
+
+  withoutOverdue(found: readonly FoundKey[]): FoundKey[] {
+    return found.filter((one) => !this.#commands.isOverdue(one))
   }
 
   /** Prefetches single keys, and loads the records of those in `records`. */
@@ -93,7 +115,17 @@ export class TxnReads {
     const { value, contentType, lease } = this.contentOf(found)
     const { createRevision, at, version } = found.current
     const shown = keysOnly ? EMPTY_BYTES : value
-    return { key: found.key, value: shown, contentType, createRevision, modRevision: at.revision, version, lease }
+    const entry = {
+      key: found.key,
+      value: shown,
+      contentType,
+      createRevision,
+      modRevision: at.revision,
+      version,
+      lease,
+    }
+    const ttlMs = lease === '' ? undefined : this.#commands.remainingMsOf(found)
+    return ttlMs === undefined ? entry : { ...entry, ttlMs }
   }
 
   #keep(record: KeyRecord | undefined): void {

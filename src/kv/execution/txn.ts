@@ -1,14 +1,20 @@
 // Executes the operations of a transaction's chosen branch in order. Each operation sees the changes of the earlier
 // ones. If one is rejected, the whole transaction is rejected, and the caller rolls back the buffered changes.
 import type { FindOperation, TxnCommand, TxnGet, TxnOperation } from '../../api/commands.ts'
-import type { DeletedResult, RangeResult, TxnOperationResult, TxnResult } from '../../api/command-results.ts'
-import { isPointWrite, visitKeys } from '../../api/operations/table.ts'
+import type {
+  DeletedResult,
+  RangeResult,
+  RejectedResult,
+  TxnOperationResult,
+  TxnResult,
+} from '../../api/command-results.ts'
+import { isPointWrite, isTtlRestart, visitKeys } from '../../api/operations/table.ts'
 import { assert, unreachable } from '../../lib/assert.ts'
 import { firstMatches } from './find.ts'
-import type { KeyCommands, RejectedResult } from './key-commands.ts'
+import type { KeyCommands } from './key-commands.ts'
 import type { FoundKey } from './key-writer.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { SharedReads } from './read-plan.ts'
+import { readsOfTimers, SharedReads } from './read-plan.ts'
 import type { Steps } from './slices.ts'
 import { isReverse, type RangeOperation, type TxnPlan } from './txn-plan.ts'
 
@@ -52,6 +58,8 @@ export class TxnExecution {
       }
       if (this.#commands.lacksValueHash(operation) && this.#commands.mayHaveValue(operation))
         yield { pointers: [operation.key], records: [operation.key], ranges: [] }
+      const timer = isTtlRestart(operation) ? this.#commands.keys.current(operation.key)?.timer : undefined
+      if (timer !== undefined) yield readsOfTimers([timer])
       return unconditional(this.#commands.write(operation))
     }
     switch (operation.op) {
@@ -72,7 +80,7 @@ export class TxnExecution {
     const keysMax = KV_LIMITS.commandKeysMax - keys.bufferedCount
     const count = yield* this.#walk(operation, keysMax, (found) => {
       for (const { key, current } of found) this.#commands.deleteKey(key, current)
-      if (this.#plan.reads.isLarge && found.length > 0) keys.dropNames(found)
+      if (this.#plan.reads.isLarge) keys.dropNames(found)
     })
     if (count > keysMax) return this.#commands.rejected('range-too-large')
     return { kind: 'deleted', revision: keys.revision, count, previous: undefined }
@@ -106,9 +114,9 @@ export class TxnExecution {
   }
 
   /**
-   * Visits the keys of a range in slices, as the earlier operations have left them, and returns their number. Stops
-   * before the slice that exceeds `keysMax`. If the plan has read only a part of the range, that part has all the keys
-   * that the operation needs.
+   * Visits the keys of a range in consecutive runs, as the earlier operations have left them, and returns their number.
+   * An overdue key is skipped, and ends its run. Stops before the run that exceeds `keysMax`. If the plan has read only
+   * a part of the range, that part has all the keys that the operation needs.
    */
   *#walk(operation: RangeOperation, keysMax: number, visit: (found: readonly FoundKey[]) => void): Steps<number> {
     const { keys } = this.#commands
@@ -123,9 +131,12 @@ export class TxnExecution {
       const due = nth === slices.length - 1 ? written : written.filter((one) => order(one, stored.at(-1)!) <= 0)
       const unchanged = stored.filter((one) => keys.isUnchanged(one))
       const found = due.length === 0 ? unchanged : [...unchanged, ...written.splice(0, due.length)].sort(order)
-      count += found.length
-      if (count > keysMax) break
-      visit(found)
+      for (let [from, end] = [0, 0]; from < found.length; from = ++end) {
+        while (end < found.length && !this.#commands.isOverdue(found[end]!)) end++
+        count += end - from
+        if (count > keysMax) return count
+        if (end > from) visit(found.slice(from, end))
+      }
     }
     return count
   }

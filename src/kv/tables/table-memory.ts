@@ -72,10 +72,11 @@ function classesGrownBy(
     const current = tables.locks.holder('election', command.name)?.value.length ?? Infinity
     return command.value.length > current ? ['election'] : []
   }
-  if (command.op !== 'put' && command.op !== 'revise') return []
+  if (!('key' in command)) return []
   const current = leaseTable.get(leaseTable.leaseOf(command.key))
-  if (command.op === 'put' && command.ttlMs !== undefined)
-    return current?.isPrivate === true || isTimerTtl(command.ttlMs, clusterVersion) ? [] : ['ttl']
+  const ttlMs = command.op === 'touch' ? command.newTtlMs : 'ttlMs' in command ? command.ttlMs : undefined
+  if (ttlMs !== undefined) return current?.isPrivate === true || isTimerTtl(ttlMs, clusterVersion) ? [] : ['ttl']
+  if (command.op !== 'put' && command.op !== 'revise') return []
   const lease = leaseTable.get((command.op === 'put' ? command.lease : command.newLease) ?? '')
   return lease === undefined || current !== undefined ? [] : [lease.leaseClass]
 }

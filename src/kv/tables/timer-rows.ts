@@ -88,7 +88,9 @@ export function readTimer(reader: ByteReader): KeyTimer {
   return { key: reader.latin1(reader.remaining), ttlMs, expiresAtMs, account }
 }
 
-/** A restore restarts every TTL without rewriting the rows, so this may be later than the time in the row. */
+/**
+ * A restore at cluster version 10 restarted every TTL without rewriting the rows, so this may be later than the row.
+ */
 export const expiryOf = ({ expiresAtMs, ttlMs }: KeyTimer, { restoredAtMs }: TimerTotals): number =>
   Math.max(expiresAtMs, restoredAtMs + ttlMs)
 

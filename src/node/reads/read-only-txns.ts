@@ -7,24 +7,25 @@ import type { CommandResult } from '../../api/command-results.ts'
 import type { ClientCommand, TxnCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { hasScan, isReadOnlyTxn, versionNeededBy } from '../../api/operations/table.ts'
+import { SINCE } from '../../api/replay-rules.ts'
 import { executeReadOnly, recordBytesOf, type CoordinationState, type KvMeta } from '../../kv/index.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import { Pool, type Ticket } from '../admission/pool.ts'
 import { resultDropped, shuttingDown, stateUnreadable } from '../errors.ts'
 import type { Clock, StateView } from '../ports.ts'
 import type { ReadOnlyCall, TxnReader } from '../writes/pending-write.ts'
+import { findExpired, mayHaveOverdueKeys } from './expiries.ts'
 import { unlessPurged } from './purged.ts'
 import type { Reads } from './reads.ts'
 import { RevisionPin, type PinPort } from './revision-pin.ts'
 import { SnapshotState, type KvSnapshot } from './snapshot-state.ts'
+import type { TimerPort } from './timers.ts'
 
-export interface ReadOnlyPort extends PinPort {
+export interface ReadOnlyPort extends PinPort, TimerPort {
   readonly appliedIndex: LogIndex
   readonly canServe: boolean
   readonly isBootstrapping: boolean
-  readonly coordination: CoordinationState
   readonly estimatedTimeMs: number
-  betweenEntries(callback: (isComplete: boolean) => void): void
 }
 
 /** A small transaction reads at most this much. Each key counts as KEY_BYTES, in addition to its record. */
@@ -47,6 +48,7 @@ interface Pinned {
   readonly pin: RevisionPin
   readonly meta: KvMeta
   readonly isFenced: boolean
+  readonly mayHaveOverdueKeys: boolean
 }
 
 export class ReadOnlyTxns implements TxnReader {
@@ -100,7 +102,7 @@ export class ReadOnlyTxns implements TxnReader {
         const { pin, meta, isFenced } = pinned
         if (isFenced) return { kind: 'refused', revision: meta.revision, reason: 'fenced' }
         return await pin.use((view) => {
-          const state = new SnapshotState(this.#snapshot(call, view, meta, bytesMax), call.txn)
+          const state = new SnapshotState(this.#snapshot(call, view, pinned!, bytesMax), call.txn)
           return state.run(executeReadOnly(call.txn, meta, state, this.#nameBytesMax))
         })
       } finally {
@@ -137,11 +139,17 @@ export class ReadOnlyTxns implements TxnReader {
     if (!isNew(txn, coordination, meta)) return undefined
     call.onSnapshot()
     const isFenced = txn.fence !== undefined && !coordination.isHeld(txn.fence, meta.clusterVersion)
-    return { pin: new RevisionPin(this.#port, undefined), meta, isFenced }
+    return {
+      pin: new RevisionPin(this.#port, undefined),
+      meta,
+      isFenced,
+      mayHaveOverdueKeys: mayHaveOverdueKeys(this.#port),
+    }
   }
 
   /** Interrupts the transaction when it exceeds `bytesMax`, or when its result is no longer needed. */
-  #snapshot(call: ReadOnlyCall, view: StateView, { revision }: KvMeta, bytesMax: number): KvSnapshot {
+  #snapshot(call: ReadOnlyCall, view: StateView, pinned: Pinned, bytesMax: number): KvSnapshot {
+    const { revision, clusterVersion } = pinned.meta
     let bytesLeft = bytesMax
     const spend = (bytes: number): void => {
       bytesLeft -= bytes
@@ -160,6 +168,16 @@ export class ReadOnlyTxns implements TxnReader {
         return (await view.records(keys)).map((record) => unlessPurged(view.purges, record))
       },
       count: ({ range, keysMax }) => view.count(range, revision, () => spend(COUNT_STEP_BYTES), keysMax),
+      mayHaveOverdueKeys: pinned.mayHaveOverdueKeys,
+      expiries: async (entries) => {
+        if (clusterVersion < SINCE.keyTtls) return []
+        const expired = await findExpired(this.#port, entries)
+        const nowMs = this.#port.estimatedTimeMs
+        return entries.map((entry) => ({
+          isExpired: expired.has(entry),
+          remainingMs: Math.max(0, entry.expiresAtMs! - nowMs),
+        }))
+      },
       pause: () => new Promise((resolve) => this.#clock.soon(resolve)),
     }
   }

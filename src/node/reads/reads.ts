@@ -27,7 +27,8 @@ import { Reserve } from '../admission/reserve.ts'
 import { LIMITS } from '../limits.ts'
 import { holdMs } from '../writes/pending-write.ts'
 import type { Clock, LatestRecord } from '../ports.ts'
-import { addExpiries, type TimerPort } from './timers.ts'
+import { addExpiries } from './expiries.ts'
+import type { TimerPort } from './timers.ts'
 import { noLeader, notReady, shuttingDown, stateUnreadable } from '../errors.ts'
 
 export type ReadCallback = (outcome: NodeReadResult | QuorateError, timing?: RequestTiming) => void
@@ -436,9 +437,16 @@ export class Reads {
         const entry = toEntry(found)
         const result = { entry, revision: latest, stalenessMs }
         if (entry === undefined || entry.lease === '') this.#resolve(read, result)
-        else addExpiries(this.#port, [entry], (error) => this.#resolve(read, error ?? result))
+        else this.#resolveUnlessExpired(read, result, entry)
       }
       ticket?.release()
+    })
+  }
+
+  #resolveUnlessExpired(read: PendingRead, result: NodeReadResult, entry: KeyEntry): void {
+    addExpiries(this.#port, [entry], (expired) => {
+      if (expired instanceof QuorateError) this.#resolve(read, expired)
+      else this.#resolve(read, expired.size === 0 ? result : { ...result, entry: undefined })
     })
   }
 

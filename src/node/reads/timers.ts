@@ -1,16 +1,13 @@
-// Reads the timers (kv/tables/timer-rows.ts) of the entries that a read returns, so that it can report their TTLs.
-import type { KeyEntry } from '../../api/command-results.ts'
-import { QuorateError } from '../../api/errors.ts'
-import { expiryOf, timerNumberOf } from '../../kv/tables/timer-rows.ts'
+// Reads timers (kv/tables/timer-rows.ts) from the current state.
+import type { QuorateError } from '../../api/errors.ts'
 import type { CoordinationState, KeyTimer, TimerNumber } from '../../kv/types.ts'
 import { stateUnreadable } from '../errors.ts'
 import type { StateStore } from '../ports.ts'
 
-type ReadEntry = Pick<KeyEntry, 'lease'> & { expiresAtMs?: number | undefined }
-
 export interface TimerPort {
-  readonly store: Pick<StateStore, 'timers'>
-  readonly coordination: Pick<CoordinationState, 'timerTotals'>
+  readonly store: StateStore
+  readonly coordination: CoordinationState
+  betweenEntries(callback: (isComplete: boolean) => void): void
 }
 
 type Outcome = readonly (KeyTimer | undefined)[] | QuorateError
@@ -32,27 +29,4 @@ async function readFromDisk(
   const outcome = await store.timers.read(numbers).catch(stateUnreadable)
   if (store === port.store) done(outcome)
   else readTimers(port, numbers, done)
-}
-
-/** Sets `expiresAtMs` in the entries that have a timer. Calls back synchronously if it needs no disk read. */
-export function addExpiries(
-  port: TimerPort,
-  entries: readonly ReadEntry[],
-  done: (error?: QuorateError) => void,
-): void {
-  const { timerTotals } = port.coordination
-  const timed: ReadEntry[] = []
-  const numbers: TimerNumber[] = []
-  for (const entry of entries) {
-    const number = timerNumberOf(entry.lease, timerTotals.lastNumber)
-    if (number === undefined) continue
-    timed.push(entry)
-    numbers.push(number)
-  }
-  if (numbers.length === 0) return done()
-  readTimers(port, numbers, (timers) => {
-    if (timers instanceof QuorateError) return done(timers)
-    for (const [nth, timer] of timers.entries()) timed[nth]!.expiresAtMs = timer && expiryOf(timer, timerTotals)
-    done()
-  })
 }

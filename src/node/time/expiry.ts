@@ -7,6 +7,7 @@ import type { ExpireCommand } from '../../api/commands.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import type { ForwardResponse, StateStore } from '../ports.ts'
+import { nextTimerMs } from '../state-ports.ts'
 import type { Proposer } from '../writes/proposer.ts'
 
 export interface ExpiryPort {
@@ -31,10 +32,6 @@ export const STAMP_EVERY_MS = 5_000
  * stand still if every leader crashed before its first stamp.
  */
 const FIRST_STAMP_MS = 100
-
-/** No timer expires before this cluster time. It is 0 until the node has read the first one. */
-export const nextTimerMs = ({ timerTotals }: CoordinationState, { timers }: StateStore): number =>
-  timerTotals.count === 0 ? Infinity : timers.nextExpiryMs
 
 /** The next cluster time that the log must reach, for a lease, a timer, a session or a token. */
 export function nextDeadlineMs(coordination: CoordinationState, store: StateStore): number | undefined {

@@ -5,7 +5,7 @@ import type { KeyRange } from '../../api/commands.ts'
 import { isInRange } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { KeyChange, Revision } from '../../kv/types.ts'
-import { RangePager } from '../reads/listings.ts'
+import { RangePager } from '../reads/range-pages.ts'
 import { type PinPort, RevisionPin } from '../reads/revision-pin.ts'
 
 const BOUNDS = {
@@ -96,7 +96,7 @@ async function isOlder(source: HistorySource, range: KeyRange, from: Revision, a
     let keys = 0
     for (let items = await pages.next(); items !== undefined; items = await pages.next()) {
       keys += items.length
-      const isChanged = items.some((item) => item.kind === 'record' && item.record.at.revision >= from)
+      const isChanged = items.some((item) => item.kind === 'entry' && item.entry.modRevision >= from)
       if (isChanged || keys > BOUNDS.keysMax) return false
     }
     return true

@@ -5,7 +5,7 @@ import type { ResourceUsage } from '../../api/json/diagnostics.ts'
 import { usageOf } from '../../api/usage.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
-import type { CoordinationState, KvMeta, Revision } from '../../kv/types.ts'
+import type { KvMeta, Revision } from '../../kv/types.ts'
 import { NO_CLIENT, Pool, type Requester } from '../admission/pool.ts'
 import { Reserve } from '../admission/reserve.ts'
 import type { AppliedEntry } from '../driver/applier.ts'
@@ -14,6 +14,8 @@ import { LIMITS } from '../limits.ts'
 import type { WatchLimits } from '../node-options.ts'
 import { LEADER_BEHIND_MS } from '../health/stall.ts'
 import type { PinPort } from '../reads/revision-pin.ts'
+import { ExpiryFilter } from '../reads/expiry-filter.ts'
+import type { TimerPort } from '../reads/timers.ts'
 import type { Clock } from '../ports.ts'
 import { shuttingDown } from '../errors.ts'
 import { byRevision, PREVIOUS_READS_MAX, SharedChange } from './watch-events.ts'
@@ -24,11 +26,10 @@ import { WatchIndex } from './watch-index.ts'
 import { WatchWindow } from './watch-window.ts'
 import { NodeWatcher, type WatchEnd, type WatchSource } from './watcher.ts'
 
-export interface WatchPort extends PinPort {
+export interface WatchPort extends PinPort, TimerPort {
   /** Whether the state is usable. */
   readonly canServe: boolean
   readonly isLeader: boolean
-  readonly coordination: Pick<CoordinationState, 'hasGrantedLease'>
 }
 
 /** The interval between two scans for idle watches. */
@@ -231,6 +232,7 @@ export class WatchHub {
       previousReads: new ConcurrencyLimiter(PREVIOUS_READS_MAX),
       reads: this.#reads,
       fail: (error) => this.#port.fail(error),
+      expiryFilter: () => ExpiryFilter.withoutTtls(this.#port, this.#port.store.meta.revision),
       onEnded: (watcher, why) => {
         this.ended[why]++
         this.#index.leave(watcher.group, watcher)

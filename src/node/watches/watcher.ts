@@ -7,10 +7,10 @@ import type { Revision, RevisionId } from '../../kv/types.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
 import type { Pool } from '../admission/pool.ts'
-import { RangePager } from '../reads/listings.ts'
+import type { ExpiryFilter } from '../reads/expiry-filter.ts'
+import { RangePager } from '../reads/range-pages.ts'
 import { RevisionPin } from '../reads/revision-pin.ts'
-import type { ListItem } from '../ports.ts'
-import { type Reads, toEntry } from '../reads/reads.ts'
+import type { Reads } from '../reads/reads.ts'
 import { notReady, stateUnreadable } from '../errors.ts'
 import { byRevision, entrySize, RevisionEvents, type SharedChange } from './watch-events.ts'
 import type { GroupMember, WatchGroup } from './watch-index.ts'
@@ -43,6 +43,8 @@ export interface WatchSource extends HistorySource {
   readonly reads: Pick<Reads, 'confirm' | 'freshAtMs' | 'isStale'>
   /** See `WatchHub`. */
   readonly isLastResort: boolean
+  /** Omits the overdue keys from a listing of the latest revision. */
+  expiryFilter(): ExpiryFilter
   onEnded(watcher: NodeWatcher, reason: WatchEnd): void
 }
 
@@ -285,7 +287,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       state = new RevisionPin(this.#source, undefined)
       this.#position = state.revision
       const shape = { range: this.#request.range, reverse: false, separator: undefined }
-      const pages = new RangePager(state, shape, INITIAL_PAGE)
+      const pages = new RangePager(state, shape, INITIAL_PAGE, this.#source.expiryFilter())
       while (await this.#source.pageReads.run(this.#request.requester, () => this.#sendPage(pages)))
         await this.#whilePaused(state)
     } catch (error) {
@@ -308,7 +310,8 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       if (!this.#sink.onSync(this.#position)) this.#pause()
       return false
     }
-    const entries = items.flatMap(entriesOf)
+    const entries = items.filter((item) => item.kind === 'entry').map(({ entry }) => entry)
+    if (entries.length === 0) return true
     if (!this.#tryHold(entries.reduce((bytes, entry) => bytes + entrySize(entry), 0))) rewind()
     else if (!this.#sink.onInitial(entries)) this.#listingPause = Promise.withResolvers()
     this.#request.memory?.release()
@@ -535,9 +538,4 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     this.#source.onEnded(this, reason)
     notify()
   }
-}
-
-const entriesOf = (item: ListItem) => {
-  const entry = item.kind === 'record' ? toEntry(item.record) : undefined
-  return entry === undefined ? [] : [entry]
 }

@@ -2,7 +2,7 @@
 import type { BatchItem, BatchItemResponse } from '../../api/codec/batch-codec.ts'
 import type { CommandResult, TxnOperationResult } from '../../api/command-results.ts'
 import type { ClientCommand, TxnOperation } from '../../api/commands.ts'
-import { isKeyCommand } from '../../api/operations/table.ts'
+import { isKeyCommand, isTtlRestart } from '../../api/operations/table.ts'
 import { rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
 import { REJECTIONS } from '../../api/rejections.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
@@ -150,6 +150,7 @@ function writeOf(operation: TxnOperation, result: CommandResult | TxnOperationRe
   const range = 'range' in operation ? operation.range : undefined
   const key = 'key' in operation ? operation.key : range?.from
   if (result.kind === 'put' || result.kind === 'added') return key
+  if (result.kind === 'touched') return result.isFound && !isTtlRestart(operation) ? key : undefined
   if (result.kind !== 'deleted' || result.count === 0 || key === undefined) return undefined
   return { key, count: result.count, range: range && singleKeyOf(range) === undefined ? range : undefined }
 }

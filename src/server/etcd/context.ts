@@ -34,6 +34,8 @@ export interface RpcContext {
   readonly measured: RequestMeasurement
   /** True if the response combines several ranges. They are not kept encoded, because one could starve the rest. */
   readonly hasSeveralRanges?: boolean
+  /** True if a range's revision was chosen by the node, not the caller, so that the range omits expired keys. */
+  readonly isCurrent?: boolean | undefined
 }
 
 /** Milliseconds until the deadline, at least 1. */
@@ -45,6 +47,7 @@ export const readOptions = (context: RpcContext, consistency: NodeReadOptions['c
   maxStaleMs: undefined,
   minRevision: undefined,
   honorsFloor: true,
+  isCurrent: context.isCurrent,
   timeoutMs: timeLeft(context),
 })
 

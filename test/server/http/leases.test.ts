@@ -204,7 +204,7 @@ describe('a counter', () => {
       '?add=%2B1',
       '?add=9223372036854775808',
       '?add=1&add=1',
-      '?add=1&ttl=1s',
+      '?add=1&lease=0000000000000001',
       '?add=1&prev',
     ]
     for (const query of bad) expectInjectedProblem(await post(fixture, `/v1/kv/n${query}`), 400, 'BAD_PARAMETER')

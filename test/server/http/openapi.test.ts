@@ -109,7 +109,16 @@ describe('the OpenAPI description', () => {
 })
 
 /** Valid values for the parameters that some endpoint cannot do without. */
-const NEEDED = { add: '1', append: 'true', lease: '00000000000000ff', token: '1', names: 'a', prefix: 'a', since: 'r1' }
+const NEEDED = {
+  add: '1',
+  append: 'true',
+  touch: 'true',
+  lease: '00000000000000ff',
+  token: '1',
+  names: 'a',
+  prefix: 'a',
+  since: 'r1',
+}
 
 const urlOf = (path: string): string => path.replace(/\{\w+\}/, '00000000000000ff')
 

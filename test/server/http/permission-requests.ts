@@ -75,6 +75,7 @@ export const REQUESTS = [
   ['put', ['PUT', '/v1/kv/web/a', { body: 'x' }], [WRITE]],
   ['put and see the previous value', ['PUT', '/v1/kv/web/a?prev', { body: 'x' }], [WRITE, READ]],
   ['append', ['POST', '/v1/kv/web/a?append', { body: 'x' }], [WRITE]],
+  ['touch', ['POST', '/v1/kv/web/a?touch'], [WRITE]],
   ['add', ['POST', '/v1/kv/web/n?add=1'], [onKey('write', 'web/n'), onKey('read', 'web/n')]],
   ['delete', ['DELETE', '/v1/kv/web/b'], [onKey('write', 'web/b')]],
   ['delete a prefix', ['DELETE', '/v1/kv?prefix=web/x/'], [onPrefix('write', 'web/x/')]],

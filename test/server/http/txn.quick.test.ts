@@ -187,7 +187,7 @@ describe('a transaction', () => {
       'then[0].put can have lease or ttl, not both',
     ],
     [{ then: [{ put: { key: 'a', value: '', lease: 'ff' } }] }, 'then[0].put.lease must be a lease id'],
-    [{ else: [{}, {}] }, 'else[0] must be exactly one of these operations: put, add, append, delete, get, txn'],
+    [{ else: [{}, {}] }, 'else[0] must be exactly one of these operations: put, add, touch, append, delete, get, txn'],
     [{ else: [{ get: { key: 'a' }, put: {} }] }, 'else[0] must be exactly one of these operations'],
     [{ then: [{ patch: {} }] }, 'then[0] has an unknown field "patch"'],
     [{ then: [{ get: {} }] }, 'then[0].get must have a key or a range'],

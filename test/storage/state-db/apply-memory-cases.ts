@@ -76,6 +76,8 @@ export const SMALL = undefined
 /** Each case prepares the state and returns the commands of its entries. The cases run in this order. */
 export const CASES = {
   append: () => [eachValue(append)],
+  touch: () =>
+    [60_000, Infinity].map((newTtlMs) => eachValue((key) => ({ op: 'touch', key, newTtlMs, condition: NO_CONDITION }))),
   txn: () => [eachValue((key) => txn([append(key)]))],
   revise: () => [eachValue((key) => txn([{ op: 'revise', key, wantsPrevious: true }]))],
   get: async (state) => {

@@ -97,7 +97,11 @@ async function slowStore(readMs) {
   const store = (await fixture.open()).current
   onTestFinished(() => store.close())
   const confirm = (_options, done) => done({ revision: store.meta.revision, stalenessMs: undefined })
-  const listings = new Listings(clock, { store, fail: () => {} }, { confirm })
+  const listings = new Listings(
+    clock,
+    { store, coordination: { timerTotals: { count: 0 } }, fail: () => {} },
+    { confirm },
+  )
   const page = (range, allowsPartialPage, timeoutMs) => {
     const request = { range, limit: 1_000, reverse: false, countOnly: false, allowsPartialPage }
     return callNode((done) => listings.list(request, { consistency: 'linearizable', timeoutMs }, done))

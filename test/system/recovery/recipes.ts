@@ -30,7 +30,7 @@ const RECIPES = {
   settings: recipe('live-settings', 'settings'),
   election: recipe('leader-election', 'candidacy'),
   following: recipe('leader-election', '', undefined, 1),
-  limiter: recipe('rate-limiter', 'isAllowed', functionsOf),
+  limiter: recipe('rate-limit', 'retryAfter', functionsOf),
   registry: recipe('service-registry', 'registration, services', perInstance),
   cache: recipe('cache-invalidation', 'cache, cached, prices'),
   redlock: recipe('migrating-from-redlock', 'using', functionsOf),
@@ -110,7 +110,7 @@ function periodic(app: Application, { cron, accounts, daysDone }: Resources): vo
     await app.client.runOnce('report', day, job, { onProblem: () => {} })
     daysDone.add(day)
   })
-  callOften(app, 'limiter recipe', async () => (await RECIPES.limiter(app)).isAllowed('anna', 2, WINDOW_MS))
+  callOften(app, 'limiter recipe', async () => (await RECIPES.limiter(app)).retryAfter('anna', 2, WINDOW_MS))
   callOften(app, 'redlock recipe', async () =>
     (await RECIPES.redlock(app)).using(['account/b', 'account/a'], 5_000, async (signal) => {
       accounts.enter(app, 'accounts', { signal }, 1)

@@ -42,7 +42,7 @@ export class HistoryReader implements HistoryAccess {
     this.#values = responder.valuesFor(reply, responder.memory.of(reply))
     this.#pace = pace
     this.#options = options
-    this.#historyOptions = options
+    this.#historyOptions = { ...options, isCurrent: false }
   }
 
   fork(): HistoryReader {
@@ -91,7 +91,7 @@ export class HistoryReader implements HistoryAccess {
   /** Returns the latest revision. */
   async now(): Promise<{ readonly revision: number }> {
     const { revision } = await this.#call<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
-    this.#historyOptions = { ...this.#options, consistency: 'stale', minRevision: revision }
+    this.#historyOptions = { ...this.#historyOptions, consistency: 'stale', minRevision: revision }
     return { revision }
   }
 

@@ -85,7 +85,8 @@ const SNAPSHOT_READS_MAX = 8
 
 /**
  * Reads keys at one revision. The first read asks the quorum, and may wait for its turn or for memory. The others
- * follow from the state that it has confirmed, until one of them fails or does not fit. The rest are omitted.
+ * follow from the state that it has confirmed, until one of them fails or does not fit. The rest are omitted. So is a
+ * key that has expired since the revision, because only the client knows whether it is reading the history.
  */
 export function executeSnapshot(
   { node, values }: Omit<BatchTarget, 'writer'>,
@@ -94,7 +95,13 @@ export function executeSnapshot(
   done: BatchCallback,
 ): void {
   const batch = new PendingBatch(node, keys.length, done)
-  const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
+  const options = {
+    consistency: 'linearizable',
+    maxStaleMs: undefined,
+    minRevision: undefined,
+    isCurrent: true,
+    timeoutMs,
+  } as const
   let next = 1
   const readNext = (revision: number, timing: RequestTiming | undefined): void => {
     if (next === keys.length) return
@@ -103,7 +110,7 @@ export function executeSnapshot(
     values.tryReadAtRevision(keys[at]!, revision, confirmed, (outcome) => {
       if (outcome !== undefined && !isQuorateError(outcome)) {
         if (batch.hasRoomFor(outcome)) {
-          batch.wasRead(at, { entry: outcome.entry, revision, stalenessMs: undefined }, timing)
+          batch.wasRead(at, { ...outcome, revision, stalenessMs: undefined }, timing)
           return readNext(revision, timing)
         }
         values.memory.release(readBytes(outcome))
@@ -165,6 +172,7 @@ class PendingBatch {
     if (isQuorateError(outcome)) return this.#settle(at, errorOf(outcome, true))
     const { entry, revision, stalenessMs } = outcome
     this.#observeRevision(revision)
+    if (outcome.isExpired === true) return this.leaveOut(at)
     if (entry === undefined) return this.#settle(at, { kind: 'read', revision, stalenessMs, entry, ttlMs: undefined })
     if (!this.hasRoomFor(outcome)) return this.leaveOut(at)
     this.#readBytes += entry.value.length

@@ -41,6 +41,9 @@ export function sendWriteResult(
     headers.push('ETag', etag, 'Cache-Control', 'no-store')
     if (extra.length > 0) headers.push(...extra)
     responder.finish(reply, status, headers, '')
+  } else if (result.kind === 'touched') {
+    if (!result.isFound) return responder.problem(reply, KEY_NOT_FOUND, result.revision, extra)
+    responder.finish(reply, 200, [...responder.head(result.revision), 'Cache-Control', 'no-store', ...extra], '')
   } else if (isKeyResult(result)) {
     responder.json(reply, 200, writeDocument(result, wantsPrevious), result.revision, extra)
   } else throw unexpected(result, 'write of one key')

@@ -88,7 +88,12 @@ class LongPoll {
         // An event up to the read only proves that the key has changed. The read found it missing after that.
         const current = changed > revision && last.kind === 'put' ? last.entry : undefined
         const found = { entry: current, revision: Math.max(changed, revision), stalenessMs }
-        this.#respond(() => sendReadResult(responder, this.#request, this.#reply, found, true))
+        const send = (result: NodeReadResult): void =>
+          sendReadResult(responder, this.#request, this.#reply, result, true)
+        // An event has no TTL, and its key may have expired while the event was waiting.
+        const reread = { ...options, consistency: 'stale', maxStaleMs: undefined } as const
+        const hasLease = current !== undefined && current.lease !== ''
+        this.#respond(() => (hasLease ? readKey(responder, this.#reply, key, reread, send) : send(found)))
         return false
       },
       onProgress: (progress) => {

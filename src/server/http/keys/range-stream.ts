@@ -35,13 +35,15 @@ export function streamRange(
   // A listing is finite, so it is allowed to finish during shutdown. A disconnect closes its reservation.
   const registration = streams.register(request, { onGone: () => {}, onDrain: () => {} })
   const formatted = { ...listing, format: jsonFormat(shape, '\n') }
-  responder.valuesFor(reply, responder.memory.of(reply)).stream(formatted, options, (outcome) => {
+  // A client of release 0.14.0 resumes at a revision, and skips the first entry unseen. That entry must not vanish.
+  const read = { ...options, isCurrent: listing.hasExpiries }
+  responder.valuesFor(reply, responder.memory.of(reply)).stream(formatted, read, (outcome) => {
     if (isQuorateError(outcome)) {
       registration.leave()
       responder.fail(request, reply, outcome)
       return
     }
-    const isNow = listing.revision === undefined
+    const isNow = listing.hasExpiries === true
     const encode: Encode = (items) => encodeLines(responder, items, shape, isNow)
     void send(responder, reply, outcome, { encode, timeoutMs }, registration)
   })

@@ -1,5 +1,5 @@
 // Declarations of query parameters and request headers, and those that several endpoints share.
-import { REQUIRE_LEADER_HEADER } from '../../../api/headers.ts'
+import { CURRENT_HEADER, REQUIRE_LEADER_HEADER } from '../../../api/headers.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { changeMetadataOf } from './change-metadata.ts'
 import { BASE64URL, DURATION, INT64, TEXT, type JsonSchema } from './json-fields.ts'
@@ -114,7 +114,12 @@ export const REQUIRE_LEADER: ParameterTable = {
 }
 
 export const cursor = text('The cursor from the previous page; the other parameters must be unchanged')
-export const revision = integer('Read the state at this revision; 410 if it has been compacted')
+export const REVISION: ParameterTable = {
+  revision: integer('Read the state at this revision; 410 if it has been compacted'),
+  [CURRENT_HEADER]: flagHeader(
+    'With revision and true: the read continues one of the current state, so it has TTLs, and omits keys that have expired since',
+  ),
+}
 export const valueBytes = integer('Truncate each value to this many bytes, and report its full size in the field bytes')
 export const pointInTime = (description: string): Parameter =>
   text(

@@ -64,6 +64,22 @@ export function integer(parameters: QueryParameters, name: string): number | und
   return Number(text)
 }
 
+/** Parses a signed 64-bit integer. */
+export function int64(parameters: QueryParameters, name: string): bigint | undefined {
+  const text = parameters.get(name)
+  if (text === undefined) return undefined
+  const number = int64Of(text)
+  if (number === undefined) throw invalid(`The parameter ${name} must be a decimal 64-bit integer.`)
+  return number
+}
+
+/** Accepts decimal text or an exact number. Returns undefined for anything else, and beyond 64 bits. */
+export function int64Of(value: unknown): bigint | undefined {
+  const isInteger = typeof value === 'string' ? /^-?\d{1,19}$/.test(value) : Number.isSafeInteger(value)
+  const number = isInteger ? BigInt(value as string | number) : undefined
+  return number !== undefined && BigInt.asIntN(64, number) === number ? number : undefined
+}
+
 /** Parses a header whose value is a non-negative integer. */
 export function integerHeader(headers: Readonly<Record<string, unknown>>, name: string): number | undefined {
   const text = headers[name.toLowerCase()]

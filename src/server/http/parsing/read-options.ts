@@ -1,8 +1,10 @@
 // Parses the parameters common to all reads: consistency and timeout.
 import { QuorateError } from '../../../api/errors.ts'
+import { CURRENT_HEADER } from '../../../api/headers.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { NodeReadOptions } from '../../../node/facade.ts'
-import { choice, duration, integer, timeoutMs, type QueryParameters } from './query.ts'
+import type { RequestHeaders } from '../exchange.ts'
+import { choice, duration, integer, isTrue, timeoutMs, type QueryParameters } from './query.ts'
 
 export const DEFAULT_READ: NodeReadOptions = {
   consistency: 'linearizable',
@@ -23,6 +25,11 @@ export function readOptions(parameters: QueryParameters): NodeReadOptions {
     timeoutMs: timeoutMs(parameters),
   }
 }
+
+const CURRENT = CURRENT_HEADER.toLowerCase()
+
+/** Whether a read at a revision belongs to a read of the current state. */
+export const continuesCurrentRead = (headers: RequestHeaders): boolean => isTrue(headers[CURRENT])
 
 /** Returns the staleness header for a stale read, if the staleness is known. */
 export const stalenessHeaders = (stalenessMs: number | undefined): string[] =>

@@ -10,6 +10,7 @@ import {
   type TxnCommand,
   type TxnOperation,
 } from '../../../api/commands.ts'
+import { areCrossed, boundToward } from '../../../api/counter-bounds.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { rangeOfKey } from '../../../api/ranges.ts'
@@ -17,6 +18,7 @@ import { fromBase64url, type KeyString } from '../../../lib/bytes.ts'
 import * as field from './json-fields.ts'
 import { LEASE_ID_FORM, isLeaseId } from '../../../lib/identifiers.ts'
 import { JsonObjectReader } from './json-object.ts'
+import { int64Of } from './query.ts'
 import { checkChangedRange, EVERYTHING, rangeOf, type NamedRange } from './range-parameters.ts'
 
 const NUMBER = { type: 'integer', minimum: 0, description: '0 for a missing key' }
@@ -113,6 +115,11 @@ function operandOf(
 }
 
 function valueOperand(holder: JsonObjectReader, name: string, isBase64: boolean): Uint8Array {
+  if (typeof holder.value(name) === 'number')
+    throw holder.error(
+      'must be a string, and is compared byte by byte. To limit a counter, give add a min or a max',
+      name,
+    )
   const text = holder.text(name, WIRE_LIMITS.valueBytesMax * 2) ?? ''
   const bytes = isBase64 ? fromBase64url(text) : Buffer.from(text)
   if (bytes === undefined) throw holder.error('must be canonical base64url without padding', name)
@@ -150,17 +157,32 @@ const CONTENT_TYPE = field.checked(
   (text) => /^[\x20-\x7e]*$/.test(text),
   'must be visible ASCII',
 )
-/** A number, or a string if it is too large to be represented exactly. The step rejects all other values. */
-const SUMMAND = field.required(
-  field.custom({ anyOf: [{ type: 'integer' }, field.INT64] }, (document, name) => document.value(name) ?? null),
+/** A number, or a string if it is too large to be represented exactly. */
+const INT64 = field.custom({ anyOf: [{ type: 'integer' }, field.INT64] }, (document, name) => {
+  const given = document.value(name)
+  const number = int64Of(given)
+  if (given === undefined || number !== undefined) return number
+  throw document.error('must be a 64-bit integer, sent as a string if it exceeds 2^53', name)
+})
+const NEW_TTL = field.custom({ anyOf: [field.ttl.properties('ttl')['ttl'], { const: 'none' }] }, (document, name) =>
+  document.value(name) === 'none' ? Infinity : field.ttl.read(document, name),
 )
 
 /** The JSON fields of each operation, and the command that they stand for. */
 const STEPS: Readonly<Record<StepName, JsonStep>> = {
   put: step(
-    { key: field.key, value: VALUE, contentType: CONTENT_TYPE, ttl: field.ttl, lease: field.leaseId, prev: field.flag },
-    ({ key, value, contentType = '', ttl, lease, prev }, document) => {
+    {
+      key: field.key,
+      value: VALUE,
+      contentType: CONTENT_TYPE,
+      ttl: field.ttl,
+      lease: field.leaseId,
+      keepTtl: field.flag,
+      prev: field.flag,
+    },
+    ({ key, value, contentType = '', ttl, lease, keepTtl, prev }, document) => {
       if (ttl !== undefined && lease !== undefined) throw document.error('can have lease or ttl, not both')
+      if (keepTtl && (ttl ?? lease) !== undefined) throw document.error('cannot combine keepTtl with lease or ttl')
       return {
         op: 'put',
         key,
@@ -170,17 +192,24 @@ const STEPS: Readonly<Record<StepName, JsonStep>> = {
         wantsPrevious: prev,
         ...(ttl === undefined ? {} : { ttlMs: ttl }),
         ...(lease === undefined ? {} : { lease }),
+        ...(keepTtl ? { keepsTtl: true } : {}),
       }
     },
   ),
-  add: step({ key: field.key, by: SUMMAND }, ({ key, by }, document) => {
-    const isExact = typeof by === 'number' && Number.isSafeInteger(by)
-    const isText = typeof by === 'string' && /^-?\d{1,19}$/.test(by)
-    const summand = isExact || isText ? BigInt(by) : undefined
-    if (summand === undefined || BigInt.asIntN(64, summand) !== summand)
-      throw document.error('must be a 64-bit integer, sent as a string if it exceeds 2^53', 'by')
-    return { op: 'add', key, by: summand, condition: NO_CONDITION }
-  }),
+  add: step(
+    { key: field.key, by: field.required(INT64), min: INT64, max: INT64, ttl: field.ttl },
+    ({ key, by, min, max, ttl }, document) => {
+      if (areCrossed(min, max)) throw document.error('must not exceed max', 'min')
+      const lifetime = ttl === undefined ? {} : { ttlMs: ttl }
+      return { op: 'add', key, by, condition: NO_CONDITION, ...boundToward(by, min, max), ...lifetime }
+    },
+  ),
+  touch: step({ key: field.key, ttl: NEW_TTL }, ({ key, ttl }) => ({
+    op: 'touch',
+    key,
+    condition: NO_CONDITION,
+    ...(ttl === undefined ? {} : { newTtlMs: ttl }),
+  })),
   append: step({ key: field.key, value: VALUE }, ({ key, value }) => ({
     op: 'append',
     key,

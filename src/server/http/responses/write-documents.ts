@@ -9,7 +9,8 @@ import { LazyArray } from './json-chunks.ts'
 const RESULT_FIELDS: { readonly [K in KeyResult['kind']]: (result: Extract<KeyResult, { kind: K }>) => object } = {
   put: ({ isCreated }) => ({ created: isCreated }),
   deleted: ({ count }) => ({ deleted: count }),
-  added: ({ value }) => ({ value: String(value) }),
+  added: ({ value, ttlMs }) => ({ value: String(value), ttlMs }),
+  touched: ({ isFound }) => ({ found: isFound }),
 }
 
 const resultFields = (result: KeyResult): object =>
@@ -50,7 +51,10 @@ function rangeDocument(
 ): object {
   const counted = { count, more: isMore }
   if (countOnly) return counted
-  return { ...counted, entries: new LazyArray(entries, (entry) => entryDocument(entry, { keysOnly })) }
+  return {
+    ...counted,
+    entries: new LazyArray(entries, (entry) => entryDocument(entry, { keysOnly, ttlMs: entry.ttlMs })),
+  }
 }
 
 /** Returns the `prev` field if it was requested. It is null if the key did not exist. */

@@ -3,6 +3,7 @@
 import type { KeyRange } from '../../../api/commands.ts'
 import { isInRange } from '../../../api/ranges.ts'
 import { weightOf } from '../../../kv/history/retained-versions.ts'
+import { timerNumberOf } from '../../../kv/tables/timer-rows.ts'
 import type { Revision, SnapshotKey } from '../../../kv/types.ts'
 import type { ScannedKey } from '../format/known-key.ts'
 import type { StateReader, RecordLocation } from './state-reader.ts'
@@ -27,7 +28,14 @@ export async function snapshotKeys(
     for (const record of await state.nextRecords(unread, from)) {
       const { key, position } = unread[from++]!
       const { at, createRevision, version, lease } = record
-      const past = { at, createRevision, version, isTombstone: false, weight: weightOf(record) }
+      const past = {
+        at,
+        createRevision,
+        version,
+        isTombstone: false,
+        weight: weightOf(record),
+        timer: timerNumberOf(lease),
+      }
       found[position] = { key, pointer: { ...found[position]!.pointer, ...past }, lease }
     }
   }

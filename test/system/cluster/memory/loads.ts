@@ -153,6 +153,7 @@ export const OPERATION_LOADS = {
   put: both((key) => ({ op: 'put', key, value: bytes(''), contentType: '', ...plain })),
   delete: both((key) => ({ op: 'delete', key, ...plain })),
   add: both((key) => ({ op: 'add', key, by: 1n, condition: NO_CONDITION })),
+  touch: both((key) => ({ op: 'touch', key, newTtlMs: 86_400_000, condition: NO_CONDITION })),
   revise: [inTxn((key) => ({ op: 'revise', key, wantsPrevious: true }))],
   append: [alone((nth) => append(big(nth))), inTxn(append)],
   'session-open': [alone((nth) => ({ op: 'session-open', session: id(nth), ttlMs: 60_000 }))],
