@@ -14,7 +14,7 @@ export async function checkNames(
   if (outside !== undefined)
     throw new QuorateError(
       'BAD_PARAMETER',
-      `The exception ${quotedKey(outside.from)} is outside the reverted keys; specify the full key or prefix.`,
+      `The name ${quotedKey(outside.from)} in except is outside the reverted keys; specify the full key or prefix.`,
     )
   const excludedPrefixes = except.filter((one) => singleKeyOf(one) === undefined)
   for (const named of [range, ...except]) {

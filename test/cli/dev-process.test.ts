@@ -53,6 +53,15 @@ it('starts despite the variables of an application, and names them', async () =>
   expect(running.output()).toContain('ignoring variables that are not settings: QUORATE_KEY_PREFIX, QUORATE_NODE\n')
 })
 
+it('rejects a comment in the variable for its data directory', async () => {
+  const args = ['dev', '--nodes=1', `--base-port=${await freeBasePort(1)}`]
+  running = quorate(args, { QUORATE_DATA_DIR: `${directory}/data # the volume` })
+  expect([await running.exitCode, running.output()]).toEqual([
+    2,
+    expect.stringContaining('must not end with a comment'),
+  ])
+})
+
 it('keeps only its own files out of Git, and says how to start afresh if some are missing', async (context) => {
   programFor(context, 'git')
   const args = ['dev', '--nodes=1', '--tls', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`]

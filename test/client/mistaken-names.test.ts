@@ -77,7 +77,7 @@ describe.each([{}, { batches: true }])('a revert with %j', (options) => {
     for (const [name, prefix] of PREFIXES)
       await expect(revert(['shop/both', 'shop/both/', name])).rejects.toMatchObject(rejection(`the prefix "${prefix}"`))
     for (const name of ['orders/', 'shop', '/shop/orders/'])
-      await expect(revert(['shop/both', name])).rejects.toMatchObject(rejection(`"${name}" is outside`))
+      await expect(revert(['shop/both', name])).rejects.toMatchObject(rejection(`"${name}" in except is outside`))
     expect([await textOf('shop/theme'), await textOf('shop/orders/1')]).toEqual(['pink', 'paid'])
   })
 

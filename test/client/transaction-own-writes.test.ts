@@ -276,3 +276,49 @@ it('a write with an unknown outcome prevents a retry, and supersedes no read', a
   })
   expect([log.hasWritten('k'), log.unchanged('k')]).toMatchObject([true, { operator: '=', operand: 2 }])
 })
+
+it('a change of the TTL does not supersede a read, and a restart is no write', async () => {
+  await client.put('k', '1', { ttlMs: 60_000 })
+  const around = (options) =>
+    attempt(
+      () => client.get('k'),
+      () => client.touch('k', options),
+      changeOnce('k'),
+      (tx) => tx.put('k', '2'),
+    )
+  expect(await around({ ttlMs: 90_000 })).toMatchObject({ runs: 1, error: OWN_WRITE })
+  expect(await around({})).toEqual({ runs: 2, error: undefined })
+})
+
+it.each([
+  () => client.delete('flag'),
+  () => client.deleteRange({ prefix: 'fl' }),
+  () => client.touch('flag', { ttlMs: 60_000 }),
+  () => commit(op.delete('flag')),
+])('a write that changes nothing does not prevent a retry: %s', async (write) => {
+  const read = (tx) => Promise.all([tx.get('flag'), tx.get('k')])
+  expect(await attempt(read, write, changeOnce('k'), writeOrder)).toEqual({ runs: 2, error: undefined })
+})
+
+it.each(['client', 'tx'])(
+  'the listener of a mirror that the function has opened is a rival of a read through %s',
+  async (reader) => {
+    let mirror, added, value
+    const open = async () => {
+      mirror ??= client.mirror('m/')
+      await mirror.ready
+    }
+    const notify = async (_, runs) => {
+      if (runs > 1) return
+      const called = Promise.withResolvers()
+      mirror.onChange(() => called.resolve((added = client.add('k', 10))))
+      await Promise.all([rival.put('m/a', ''), called.promise])
+    }
+    const read = async (tx) => (value = Number((await (reader === 'tx' ? tx : client).get('k'))?.text() ?? 0))
+    expect(await attempt(open, read, notify, (tx) => tx.put('k', String(value + 1)))).toEqual({
+      runs: 2,
+      error: undefined,
+    })
+    expect([(await added).value, (await client.get('k')).text()]).toEqual([10n, '11'])
+  },
+)

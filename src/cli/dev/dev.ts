@@ -1,5 +1,7 @@
 // Arguments, options and help of `quorate dev`.
+import { existsSync } from 'node:fs'
 import { InvalidArgumentError, Option, type Command } from 'commander'
+import { unprocessedText } from '../../server/config/raw-values.ts'
 import { SETTINGS_SCHEMA } from '../../server/config/settings.ts'
 import { withVariable } from '../shared/data-options.ts'
 import { NODES_MAX } from './dev-plan.ts'
@@ -32,6 +34,12 @@ export function registerDev(program: Command): void {
         'QUORATE_DATA_DIR',
       ).default('./data'),
     )
+    .hook('preAction', (command) => {
+      const { dataDir } = command.opts<{ dataDir: string }>()
+      const isVariable = command.getOptionValueSource('dataDir') === 'env'
+      const problem = isVariable && !existsSync(dataDir) && unprocessedText(dataDir, true)
+      if (problem) command.error(`error: QUORATE_DATA_DIR ${problem}`)
+    })
     .addOption(
       withVariable(new Option('--base-port <PORT>', 'HTTP port of n1'), 'QUORATE_BASE_PORT')
         .default(7700)

@@ -6,10 +6,11 @@
 //
 // A write through the client supersedes the earlier reads of its keys, so `client.get(k); client.add(k); tx.put(k)`
 // compares nothing.
-import { AsyncLocalStorage } from 'node:async_hooks'
+import type { AsyncLocalStorage } from 'node:async_hooks'
 import type { Compare, KeyRange } from '../../api/commands.ts'
 import { isInRange, rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
+import { ATTEMPT_SCOPES } from '../connection/attempt-scopes.ts'
 import type { CallHost } from '../connection/call-host.ts'
 import type { Entry } from '../entries/entry.ts'
 import { keyString } from '../entries/keys.ts'
@@ -29,8 +30,7 @@ interface LoggedWrite {
   revision: number
 }
 
-/** The attempts from whose functions the running code stems. There are several if transactions are nested. */
-const SCOPES = new AsyncLocalStorage<readonly { readonly log: AttemptLog | undefined }[]>()
+const SCOPES = ATTEMPT_SCOPES as AsyncLocalStorage<readonly { readonly log: AttemptLog | undefined }[]>
 
 export class AttemptLog {
   readonly host: CallHost
@@ -111,15 +111,23 @@ export function logRead(host: CallHost): ReadLogger | undefined {
   }
 }
 
-/** Logs a write that has just started, and returns it. `keysOf` is called again with the result of the write. */
-export function logWrite<T>(host: CallHost, writing: Promise<T>, keysOf: (result?: T) => WrittenKeys): Promise<T> {
+/**
+ * Logs a write that has just started, and returns it. `keysOf` is called again with the result of the write. A write
+ * that `keepsValues` supersedes no read.
+ */
+export function logWrite<T>(
+  host: CallHost,
+  writing: Promise<T>,
+  keysOf: (result?: T) => WrittenKeys,
+  { keepsValues = false } = {},
+): Promise<T> {
   const logs = callingLogs(host)
   if (logs === undefined) return writing
   const write: LoggedWrite = { keys: keysOf(), revision: Infinity }
   for (const { writes } of logs) writes.push(write)
   const onResult = (result: T): void => {
     write.keys = keysOf(result)
-    write.revision = host.context.store.lastRevision
+    write.revision = keepsValues ? 0 : host.context.store.lastRevision
   }
   const onError = (error: unknown): void => {
     if (error instanceof ClientError && error.outcome === 'not-applied') write.keys = []

@@ -17,6 +17,7 @@ function rangesOf(command: ClientCommand | TxnOperation, result?: CommandResult 
     return (result.succeeded ? command.success : command.failure).flatMap((one, at) =>
       rangesOf(one, result.results[at]),
     )
+  if (result?.kind === 'deleted' ? result.count === 0 : result?.kind === 'touched' && !result.isFound) return []
   const ranges: KeyRange[] = []
   visitKeys(command, {
     key: (key, { writes }) => void (writes !== 'nothing' && ranges.push(rangeOfKey(key))),

@@ -106,7 +106,8 @@ test('the driver accepts plain settings, as Nitro passes them, and closes its ow
   const storage = createStorage().mount('db', quorateDriver(settings))
   await storage.setItem('db:a', 'x')
   expect((await client.get('nitro/a')).text()).toBe('x')
-  await storage.dispose()
+  await Promise.all([storage.setItem('db:b', 'pending'), storage.dispose()])
+  expect((await client.get('nitro/b')).text()).toBe('pending')
   await expect(storage.getItem('db:a')).rejects.toMatchObject({ code: 'CLOSED' })
 })
 
