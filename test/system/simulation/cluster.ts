@@ -3,6 +3,7 @@ import type { MemberInfo } from '../../../src/node/ports.ts'
 import type { NodeId } from '../../../src/raft/index.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { readSmallFile } from '../../../src/storage/small-file.ts'
+import { Backlog } from './backlog.ts'
 import { RaftRules } from './raft-rules.ts'
 import { votersWithout, type Configuration } from './configurations.ts'
 import { Links } from './links.ts'
@@ -19,6 +20,7 @@ export class SimulatedCluster {
   readonly world = new World()
   readonly situations = new Situations()
   readonly worst = new WorstTimes()
+  readonly backlog = new Backlog(this.world)
   readonly swarm: Swarm
   readonly links: Links
   readonly network: Network
@@ -56,9 +58,9 @@ export class SimulatedCluster {
       this.everybody[node]!.node?.electionTimeoutMs ?? swarm.node.electionTimeoutMs
     const conduct = new RaftRules(world, founders, timeoutMsOf, configurationOf)
     this.network = new Network({ world, links, situations, observer, conduct })
-    const { network } = this
+    const { network, backlog } = this
     const strikeLeader = (): void => this.leader?.crash('kill', 500)
-    this.#parts = { world, swarm, network, observer, conduct, situations, founders, strikeLeader }
+    this.#parts = { world, swarm, network, observer, backlog, conduct, situations, founders, strikeLeader }
     this.everybody = founders.map(
       (info, index) => new Member(index, info, { ...this.#parts, prng: prng.fork(info.name) }),
     )

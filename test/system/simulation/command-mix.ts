@@ -139,6 +139,8 @@ export class CommandMix {
 
   #ofLease(): MixedCommand {
     const lease = this.#knownLease()
+    if (this.#mayUse('touch') && this.#prng.chance(1, 4))
+      return { command: { op: 'touch', key: this.#key(), condition: NO_CONDITION }, isUnique: false, isAcquired: false }
     if (lease === undefined) return this.#mortal()
     const op = this.#prng.chance(1, 3) ? 'lease-revoke' : 'lease-keep-alive'
     return { command: { op, lease }, isUnique: false, isAcquired: false }
@@ -199,6 +201,8 @@ export class CommandMix {
     if (this.#mayUse('append') ? prng.chance(1, 4) : prng.chance(1, 40))
       return { op: 'append', key, value: Buffer.from(`+${++this.#nonces}`), condition: NO_CONDITION }
     if (this.#mayUse('revise') ? prng.chance(1, 6) : prng.chance(1, 40)) return this.#revise(key)
+    if (this.#mayUse('touch') ? prng.chance(1, 8) : prng.chance(1, 80))
+      return prng.chance(2, 3) ? { op: 'touch', key, condition: NO_CONDITION } : this.#put(key, { keepsTtl: true })
     if (prng.chance(1, 3)) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: prng.chance(1, 3) }
     return this.#put(key, prng.chance(1, 6) ? { ttlMs: this.#ttlMs() } : {})
   }

@@ -11,7 +11,7 @@ import type { World } from './world.ts'
 
 /** Clocks run too fast by this much at most, and time is stamped in whole milliseconds. */
 export const FAST_MAX = 1.06
-const ROUNDING_MS = 5
+export const ROUNDING_MS = 5
 
 export class CoordinationChecker {
   readonly #world: World

@@ -110,11 +110,12 @@ export function submit(
   }
   const { key, timeoutMs } = request
   const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
-  const floor = cluster.observer.revisionMax
+  const { revisionMax: floor, appliedMax: after } = cluster.observer
   const onRead = (outcome: NodeReadResult | QuorateError): void => {
     if (host.isAlive && !(outcome instanceof QuorateError)) {
-      cluster.observer.onRead(member.name, floor, outcome.revision)
-      cluster.observer.oracle.onRead(member.name, key, outcome.entry, outcome.revision)
+      const { entry, revision } = outcome
+      cluster.observer.onRead(member.name, floor, revision)
+      cluster.observer.oracle.onRead(member.name, key, entry, revision, { after, revision })
     }
     once(() =>
       outcome instanceof QuorateError

@@ -48,8 +48,8 @@ export class LibraryClient implements Caller {
 
   async #command(command: ClientCommand, timeoutMs: number): Promise<CommandResult> {
     if (command.op === 'add') {
-      const { value, revision } = await this.#client.add(command.key, command.by, { timeoutMs })
-      return { kind: 'added', value, revision }
+      const { value, revision, ttlMs } = await this.#client.add(command.key, command.by, { timeoutMs })
+      return { kind: 'added', value, revision, ttlMs }
     }
     if (command.op === 'append') {
       const { revision, created } = await this.#client.append(command.key, command.value, { timeoutMs })

@@ -6,7 +6,7 @@ import type { NodeOptions } from '../../../src/node/quorate-node.ts'
 import { openStateStorage } from '../../../src/storage/state-db/index.ts'
 import type { Disk } from './disk.ts'
 import type { Host } from './host.ts'
-import type { Swarm } from './swarm.ts'
+import { UNFINISHED_VERSION, type Swarm } from './swarm.ts'
 
 /** `founders`: empty for a member that joins, whose state comes from the leader. */
 export function openStates(
@@ -71,6 +71,10 @@ export function nodeOptions(
     logRetention: { retainBytes: factor * retainBytes, retainEntries: factor * retainEntries },
     historyRetention: { ageMs: 3_600_000, revisions: historyRevisions, bytes: 1e9 },
     spaceReserveBytes: 1_000_000,
-    upgrade: { mode: upgrade.mode, foundedVersion },
+    upgrade: {
+      mode: upgrade.mode,
+      foundedVersion,
+      ...(upgrade.isUnfinished && { initialVersion: UNFINISHED_VERSION }),
+    },
   }
 }

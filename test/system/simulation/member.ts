@@ -14,6 +14,7 @@ import { readSmallFile, replaceSmallFile } from '../../../src/storage/small-file
 import { openTimeFile } from '../../../src/storage/time-file.ts'
 import { openRaftLog } from '../../../src/storage/wal/open-raft-log.ts'
 import { openSimulatedNode } from '../../../src/testing/open-node.ts'
+import type { Backlog } from './backlog.ts'
 import { findCluster, type Destination } from './bootstrap.ts'
 import type { RaftRules } from './raft-rules.ts'
 import { Disk, randomBytes, type CrashKind } from './disk.ts'
@@ -39,6 +40,7 @@ export interface MemberParts {
   readonly swarm: Swarm
   readonly network: Network
   readonly observer: Observer
+  readonly backlog: Backlog
   readonly conduct: RaftRules
   readonly situations: Situations
   readonly founders: readonly MemberInfo[]
@@ -224,10 +226,11 @@ export class Member {
 
   /** What its ports tell, and to whom. */
   #watch(host: Host): Watch {
-    const { observer, conduct, situations, world, swarm } = this.#parts
+    const { observer, backlog, conduct, situations, world, swarm } = this.#parts
     return {
       host,
       observer,
+      backlog,
       conduct,
       situations,
       world,

@@ -5,7 +5,7 @@ import type { Prng } from '../../../src/lib/prng.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { deafen, depose, joinAgain } from './depose.ts'
 import type { Member } from './member.ts'
-import { startUpgrade } from './upgrade.ts'
+import { finishDuringBacklog, startUpgrade } from './upgrade.ts'
 import { Timers } from './timers.ts'
 import type { Workload } from './workload.ts'
 
@@ -42,6 +42,7 @@ export class Nemesis {
     this.#timers.every(disk.fullEveryMs, () => this.#fill())
     this.#timers.every(disk.flipEveryMs, () => this.#flip())
     if (upgrade.fromVersion !== undefined) startUpgrade(this.#cluster, this.#prng, this.#timers)
+    if (upgrade.isUnfinished) finishDuringBacklog(this.#cluster, this.#prng, this.#timers)
   }
 
   /** Injects one fault now. It is of a kind that destroys no data. */

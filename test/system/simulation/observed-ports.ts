@@ -1,6 +1,7 @@
 // Wraps the ports of a simulated node, to report each call to the observer and to count situations.
 import type { Logger, RaftStorage, StateStorage, StateStore, TimeStore } from '../../../src/node/ports.ts'
 import type { EntryId, LogEntry } from '../../../src/raft/index.ts'
+import type { Backlog } from './backlog.ts'
 import type { Disk } from './disk.ts'
 import type { Host } from './host.ts'
 import { IndexChecker } from './index-checker.ts'
@@ -20,6 +21,7 @@ export interface Watch {
   readonly name: string
   readonly world: World
   readonly observer: Observer
+  readonly backlog: Backlog
   readonly conduct: RaftRules
   readonly situations: Situations
   /** Of the table in memory; what one entry adds comes on top. */
@@ -149,10 +151,12 @@ function observeStore(watch: Watch, store: StateStore): void {
     delayedIndex = store.meta.index
     return new Promise((resolve) => void world.after(delayMs, () => host.input(resolve)))
   }
-  store.timers.first = (max) => {
+  const scan: typeof firstTimers = (max) => {
     world.after(0, () => observer.oracle.ttls.onScan(name))
     return firstTimers(max)
   }
+  // A scan for one timer only refreshes the node's next expiry.
+  store.timers.first = (max) => (max === 1 ? scan(max) : watch.backlog.delay(host, () => scan(max)))
   store.put = (change) => {
     observer.onChange(index, change)
     indexChecker.onChange(change)

@@ -12,6 +12,7 @@ import { ObservedMember } from './observed-member.ts'
 import { Oracle } from './oracle.ts'
 import { RevisionTimes } from './revision-times.ts'
 import type { Situations } from './situations.ts'
+import { TTL_PREFIX } from './ttl-checker.ts'
 import type { World } from './world.ts'
 
 /** An entry that some node has applied. */
@@ -335,7 +336,8 @@ export class Observer {
     const { revision } = record.at
     const before = this.#values.get(value)
     if (before === undefined) this.#values.set(value, revision)
-    else if (before !== revision)
+    // A change of the TTL writes the value again. The oracle still reports a put to such a key that is applied twice.
+    else if (before !== revision && !record.key.startsWith(TTL_PREFIX))
       this.#violate(`${this.#members[node]!.name} applies a write twice: at revision ${before} and at ${revision}`)
     const refused = this.#refused.get(value)
     if (refused !== undefined)

@@ -1,10 +1,10 @@
 // Computes the expected results with a second, simple state machine (test/kv/model.ts). Each committed entry is applied
 // to it when the first node applies that entry. The node's changes, and every response, read and watch event, must
 // match the model. A response must come from an entry that was applied during its call. That of a read-only transaction
-// may instead match any state that was current during its call.
+// may instead match any state that was current during its call. Reads omit the keys that have expired (expired-keys.ts).
 import { encodeCommand, decodeEntry } from '../../../src/api/codec/command-codec.ts'
 import type { Command, TxnCommand } from '../../../src/api/commands.ts'
-import type { CommandResult, KeyEntry } from '../../../src/api/command-results.ts'
+import type { CommandResult, KeyEntry, TxnOperationResult } from '../../../src/api/command-results.ts'
 import { encodeResult } from '../../../src/api/codec/result-codec.ts'
 import { isReadOnlyTxn } from '../../../src/api/operations/table.ts'
 import { KV_LIMITS } from '../../../src/kv/limits.ts'
@@ -15,7 +15,8 @@ import { Model } from '../../kv/model.ts'
 import { hasAppend, type ModelChange, type State } from '../../kv/model-state.ts'
 import type { LoggedChange } from '../linearizability/models/quorate-order.ts'
 import { entryOf, outputOfResult, valueText, type QuorateOutput } from '../linearizability/models/quorate-types.ts'
-import { CoordinationChecker } from './coordination-checker.ts'
+import { CoordinationChecker, FAST_MAX, ROUNDING_MS } from './coordination-checker.ts'
+import { entriesOf, ExpiredKeys, overdueIn, withOverdue, type CurrentRead } from './expired-keys.ts'
 import type { Situations } from './situations.ts'
 import { TtlChecker } from './ttl-checker.ts'
 import { VersionChecker } from './version-checker.ts'
@@ -30,10 +31,18 @@ export interface Application {
   readonly isReplay: boolean
 }
 
+interface Applied {
+  readonly index: LogIndex
+  readonly state: State
+  readonly timeMs: number
+}
+
 /** A change by a command that the register model does not know. It counts from when it was first applied. */
 export type OnOtherChange = (change: ModelChange, before: KeyEntry | undefined) => void
 
 const NONE: readonly ModelChange[] = []
+/** Bounds the search for the keys that a read-only transaction has omitted because they expired during its call. */
+const LATE_EXPIRIES_MAX = 8
 
 /** The same content twice is a repeat, and must be recognised as one. */
 const UNIQUE: ReadonlySet<Command['op']> = new Set([
@@ -68,6 +77,7 @@ export class Oracle {
   readonly model = new Model()
   readonly versions: VersionChecker
   readonly ttls: TtlChecker
+  readonly expired = new ExpiredKeys()
   onOtherChange: OnOtherChange = () => {}
   readonly #world: World
   readonly #situations: Situations
@@ -77,8 +87,8 @@ export class Oracle {
   readonly #applications = new Map<string, Application[]>()
   readonly #refused = new Map<string, string>()
   readonly #changes: ModelChange[][] = []
-  /** The state after each entry, by index. */
-  readonly #states: State[] = []
+  /** The state and the cluster time after each entry, by index. */
+  readonly #states: Applied[] = []
 
   constructor(world: World, situations: Situations) {
     this.#world = world
@@ -115,13 +125,14 @@ export class Oracle {
       const result = model.execute(command)
       this.#coordination.after(command, result)
       const changes = model.state.changes.slice(from)
-      this.ttls.after(command, result, changes)
+      this.ttls.after(command, result, changes, model.state.version)
       this.#note(command, result, { index, term })
-      if (!isOfRegister(command)) for (const change of changes) others.add(change)
+      for (const change of changes) if (!isOfRegister(command) || change.ended !== '') others.add(change)
     }
-    this.#states[index] = { ...model.state }
+    this.#states[index] = { index, state: { ...model.state }, timeMs: this.timeMs }
     this.#compare(name, meta, changed)
-    this.#publish(before, others)
+    this.#publish(index, before, others)
+    this.expired.afterEntry(index, model.state, this.timeMs)
   }
 
   #note(command: Command, result: CommandResult, at: { index: LogIndex; term: Term }): void {
@@ -158,18 +169,20 @@ export class Oracle {
     if (changed === undefined) return
     const theirs = changed.map(({ record }) => `${record.at.revision}.${record.at.sub} ${record.key} ${textOf(record)}`)
     const ours = state.changes.map(
-      ({ key, revision, sub, entry }) => `${revision}.${sub} ${key} ${textOf(entry ?? { lease: '', version: 0 })}`,
+      ({ key, revision, sub, entry, ended }) =>
+        `${revision}.${sub} ${key} ${textOf(entry ?? { lease: ended, version: 0 })}`,
     )
     if (theirs.join('\n') !== ours.join('\n'))
       this.#world.violate(`${name} makes of entry ${meta.index}: ${theirs.join(', ')}; the model: ${ours.join(', ')}`)
   }
 
-  #publish(before: ReadonlyMap<string, KeyEntry>, others: ReadonlySet<ModelChange>): void {
+  #publish(index: LogIndex, before: ReadonlyMap<string, KeyEntry>, others: ReadonlySet<ModelChange>): void {
     const { changes } = this.model.state
     const last = new Map<string, KeyEntry | undefined>()
     for (const change of changes) {
       const previous = last.has(change.key) ? last.get(change.key) : before.get(change.key)
       if (others.has(change)) this.onOtherChange(change, previous)
+      if (change.ended !== '') this.expired.onDeleted(previous!, index, this.model.state)
       last.set(change.key, change.entry)
     }
     for (const change of changes) (this.#changes[change.revision] ??= []).push(change)
@@ -192,7 +205,7 @@ export class Oracle {
   /** `after`: entries up to here were applied when the call began. */
   onResult(command: Command, result: CommandResult, after: LogIndex): void {
     const wanted = bytesOf(result)
-    if (isReadOnlyTxn(command) && this.#wasReadable(command, wanted, after))
+    if (isReadOnlyTxn(command) && this.#wasReadable(command, result, after))
       return this.#situations.met('read-only-txn')
     this.#expect(
       command,
@@ -202,12 +215,44 @@ export class Oracle {
     )
   }
 
-  /** The command does not show whether it was sent in a session, which limits the size of the result. */
-  #wasReadable(txn: TxnCommand, wanted: string, after: LogIndex): boolean {
+  /** The node looks up the timers after it has chosen the state, so keys that expire meanwhile may be missing too. */
+  #wasReadable(txn: TxnCommand, result: CommandResult, after: LogIndex): boolean {
+    const wanted = bytesOf(withoutTtls(result))
+    // The command does not show whether it was sent in a session, which limits the size of the result.
     const limits = [Infinity, KV_LIMITS.resultBytesMax]
-    return this.#states
-      .slice(after)
-      .some((state) => limits.some((max) => bytesOf(this.model.readIn(state, txn, max)) === wanted))
+    const isResultIn = (state: State, timeMs: number): boolean =>
+      limits.some((max) => bytesOf(withoutTtls(this.model.readIn(state, txn, max, timeMs))) === wanted)
+    const states = this.#statesFrom(after).filter(({ state }) => state.revision === result.revision)
+    const found =
+      states.find(({ state, timeMs }) => isResultIn(state, timeMs)) ??
+      states.find(({ index, state, timeMs }) =>
+        subsetsOf(this.#expiringAfter(index, state)).some((late) => isResultIn(withOverdue(state, late), timeMs)),
+      )
+    if (found === undefined) return false
+    for (const entry of entriesIn(result)) this.#checkRemaining(entry, found)
+    const { state, timeMs } = found
+    if (overdueIn(state, timeMs).length > 0 && !isResultIn(state, -Infinity)) this.#situations.met('overdue-in-txn')
+    return true
+  }
+
+  /** The keys of a state that were the first to expire afterwards. */
+  #expiringAfter(index: LogIndex, { live }: State): KeyEntry[] {
+    const { expired } = this
+    return [...live.values()]
+      .filter((entry) => expired.indexOf(entry) > index && expired.indexOf(entry) < Infinity)
+      .sort((a, b) => expired.indexOf(a) - expired.indexOf(b))
+      .slice(0, LATE_EXPIRIES_MAX)
+  }
+
+  /** The node estimates the cluster time. That estimate lies between the time of its state and the fastest clock. */
+  #checkRemaining(entry: KeyEntry, { index, timeMs }: Applied): void {
+    const { key, ttlMs } = entry
+    if (ttlMs === undefined) return
+    const expiries = this.#expiriesOf(entry, index)
+    const least = Math.min(...expiries) - this.#world.nowMs * FAST_MAX - ROUNDING_MS
+    const most = Math.max(0, Math.max(...expiries) - timeMs)
+    if (ttlMs < least || ttlMs > most)
+      this.#world.violate(`a transaction reads ${key} with a TTL of ${ttlMs} ms, not from ${least} to ${most}`)
   }
 
   /** The same as the register model reads it. */
@@ -242,30 +287,53 @@ export class Oracle {
     this.#refused.set(key, how)
   }
 
-  /** A read at a revision shows what the key was then, to the last counter. */
-  onRead(name: string, key: string, entry: KeyEntry | undefined, revision: number): void {
-    const wanted = this.model.at(revision).get(key)
+  /** A read at a revision shows what the key was then, to the last counter. Without `read`, that revision is past. */
+  onRead(name: string, key: string, entry: KeyEntry | undefined, revision: number, read?: CurrentRead): void {
+    const stored = this.model.at(revision).get(key)
+    const [wanted] = this.visible(stored === undefined ? [] : [stored], entry === undefined ? [] : [entry], read)
+    if (stored !== wanted) this.#situations.met('overdue-read')
     if (canonical(wanted && entryOf(wanted)) !== canonical(entry && entryOf(entry)) || wanted?.lease !== entry?.lease)
       this.#world.violate(
         `${name} reads ${key} at revision ${revision} as ${canonical(entry && entryOf(entry))}, not ${canonical(wanted && entryOf(wanted))}`,
       )
   }
 
-  /** A linearizable read returns the expiry that the key's timer had at some time during the call. */
-  onExpiryRead(name: string, { key, lease, expiresAtMs }: KeyEntry, after: LogIndex): void {
-    const expiryIn = (state: State): number | undefined => {
-      const found = state.leases.get(lease)
-      return found?.isTimer === true && keysOf(state, lease).length === 1 ? found.expiresAtMs : undefined
-    }
-    const allowed = new Set(this.#statesFrom(after).map(expiryIn))
-    if (expiresAtMs !== undefined) this.#situations.met('timer-read')
+  /** The stored entries that a read must return. If it may either return or omit one, `returned` decides. */
+  visible(stored: readonly KeyEntry[], returned: readonly KeyEntry[], read: CurrentRead | undefined): KeyEntry[] {
+    const keys = new Set(returned.map(({ key }) => key))
+    const { expired } = this
+    return stored.filter(
+      (entry) => !(keys.has(entry.key) ? expired.mustOmit(entry, read) : expired.mayOmit(entry, read)),
+    )
+  }
+
+  /** A read of the current state returns an expiry that the key had at some time during the call. */
+  onExpiryRead(name: string, entry: KeyEntry, after: LogIndex): void {
+    const { key, lease, expiresAtMs } = entry
+    const allowed = new Set(lease === '' ? [undefined] : this.#expiriesOf(entry, after))
+    if (this.ttls.timers.has(lease)) this.#situations.met('timer-read')
     if (!allowed.has(expiresAtMs))
       this.#world.violate(`${name} reads ${key} with the expiry ${expiresAtMs}, not ${[...allowed].join(' or ')}`)
   }
 
-  /** A linearizable lookup returns the keys that the lease had at some time during the call. */
+  /** If the entry's lease is gone, the key's next lease counts. A key without one has the expiry 0. */
+  #expiriesOf({ key, lease, createRevision, modRevision }: KeyEntry, after: LogIndex): number[] {
+    return this.#statesFrom(after)
+      .filter(({ state }) => state.revision >= modRevision)
+      .map(({ state: { leases, live } }) => {
+        const latest = live.get(key)
+        const next = latest?.createRevision === createRevision ? leases.get(latest.lease) : undefined
+        return (leases.get(lease) ?? next)?.expiresAtMs ?? 0
+      })
+  }
+
+  /** A linearizable lookup returns the keys that the lease had at some time during the call, unless it was overdue. */
   onLeaseKeys(name: string, lease: string, keys: readonly string[], after: LogIndex): void {
-    const allowed = new Set(this.#statesFrom(after).map((state) => keysOf(state, lease).join()))
+    const keysIn = ({ state, timeMs }: Applied): string[] =>
+      overdueIn(state, timeMs).some((entry) => entry.lease === lease)
+        ? []
+        : entriesOf(state, lease).map(({ key }) => key)
+    const allowed = new Set(this.#statesFrom(after).map((applied) => keysIn(applied).sort().join()))
     const found = keys.toSorted().join()
     if (keys.length > 0) this.#situations.met('timer-inspected')
     if (!allowed.has(found))
@@ -274,11 +342,11 @@ export class Oracle {
 
   /** Whether the state after this entry has a timer. */
   hasTimersAt(index: LogIndex): boolean {
-    return this.#states[index]?.leases.values().some(({ isTimer }) => isTimer === true) === true
+    return this.#states[index]?.state.leases.values().some(({ isTimer }) => isTimer === true) === true
   }
 
-  #statesFrom(index: LogIndex): readonly State[] {
-    return this.#states.slice(index).filter((state) => state !== undefined)
+  #statesFrom(index: LogIndex): readonly Applied[] {
+    return this.#states.slice(index).filter((applied) => applied !== undefined)
   }
 
   /** A caller that is told that it holds a lock held it at some time. */
@@ -313,11 +381,26 @@ export function identityOf(command: Command): string {
 }
 
 const isOfRegister = (command: Command): boolean =>
-  (command.op === 'put' && command.lease === undefined && command.ttlMs === undefined && command.fence === undefined) ||
+  (command.op === 'put' && (command.lease ?? command.ttlMs ?? command.keepsTtl ?? command.fence) === undefined) ||
   (command.op === 'delete' && command.fence === undefined)
 
-const keysOf = ({ live }: State, lease: string): string[] =>
-  [...live.values()].flatMap((entry) => (entry.lease === lease ? [entry.key] : [])).sort()
+function entriesIn(result: CommandResult | TxnOperationResult): readonly KeyEntry[] {
+  if (result.kind === 'txn') return result.results.flatMap(entriesIn)
+  return result.kind === 'range' ? result.entries : []
+}
+
+/** Keeps only whether each entry has a remaining TTL. */
+function withoutTtls<T extends CommandResult | TxnOperationResult>(result: T): T {
+  if (result.kind === 'txn') return { ...result, results: result.results.map(withoutTtls) }
+  if (result.kind !== 'range') return result
+  return {
+    ...result,
+    entries: result.entries.map((entry) => (entry.ttlMs === undefined ? entry : { ...entry, ttlMs: 0 })),
+  }
+}
+
+const subsetsOf = <T>(items: readonly T[]): T[][] =>
+  Array.from({ length: 2 ** items.length }, (_, mask) => items.filter((_item, at) => ((mask >> at) & 1) === 1))
 
 const hasEffect = ({ kind }: CommandResult): boolean => kind !== 'refused' && kind !== 'precondition-failed'
 
@@ -333,7 +416,7 @@ const textOf = ({
   version: number
 }): string =>
   value === undefined
-    ? 'deleted'
+    ? `deleted ${lease}`
     : `${version} ${lease} ${value.length} ${Buffer.from(value.subarray(0, 16)).toString('latin1')}`
 
 const plain = (_key: string, value: unknown): unknown => (typeof value === 'bigint' ? String(value) : value)

@@ -9,6 +9,7 @@ import type { Prng } from '../../../src/lib/prng.ts'
 import type { NodeListResult, ListRequest, NodeReadResult, NodeReadOptions } from '../../../src/node/facade.ts'
 import type { QuorateNode } from '../../../src/node/quorate-node.ts'
 import type { SimulatedCluster } from './cluster.ts'
+import type { CurrentRead } from './expired-keys.ts'
 import type { Host } from './host.ts'
 import { drawMs } from './links.ts'
 import type { Member } from './member.ts'
@@ -22,6 +23,8 @@ const SLOW_MAX = 0.949
 interface Asked {
   readonly member: Member
   readonly floor: number
+  /** The node reads a state that includes this entry. */
+  readonly after: number
   readonly atMs: number
   readonly options: NodeReadOptions
   /** Of the past or the future, where that was asked for. */
@@ -65,7 +68,9 @@ export class RangeReader {
         const { situations, observer } = this.#cluster
         situations.met(revision === undefined ? 'stale-read' : 'past-read')
         if (revision !== undefined && revision < observer.oracle.model.compactRevision) situations.met('kept-read')
-        observer.oracle.onRead(asked.member.name, key, outcome.entry, revision ?? outcome.revision)
+        const readAt = revision ?? outcome.revision
+        const read = currentRead(asked, readAt, outcome.revision)
+        observer.oracle.onRead(asked.member.name, key, outcome.entry, readAt, read)
       }
       if (revision === undefined) node.unrestricted.read(key, asked.options, done)
       else node.unrestricted.readAtRevision(key, revision, asked.options, done)
@@ -78,7 +83,9 @@ export class RangeReader {
     const countOnly = prng.chance(1, 8)
     const limit = countOnly ? 0 : prng.pick([1, 2, 5, 100])
     const request = { range: this.#range(), limit, reverse: prng.chance(1, 2), countOnly, separator: undefined }
-    this.#page({ ...request, revision }, this.#options(revision), 1)
+    // As over HTTP, all pages of a current listing may report the expiries, and omit the keys that have expired.
+    const hasExpiries = revision === undefined && prng.chance(1, 2)
+    this.#page({ ...request, revision, hasExpiries }, this.#options(revision), 1)
   }
 
   #page(request: ListRequest, options: NodeReadOptions, number: number): void {
@@ -118,7 +125,8 @@ export class RangeReader {
       const { node } = member
       if (node === undefined) return
       world.note('look', this.#name, member.name, revision ?? 0)
-      ask(node, { member, floor: observer.revisionMax, atMs: world.nowMs, options, revision }, host)
+      const after = options.consistency === 'stale' ? observer.appliedIndex(member.index) : observer.appliedMax
+      ask(node, { member, after, floor: observer.revisionMax, atMs: world.nowMs, options, revision }, host)
     })
   }
 
@@ -198,15 +206,26 @@ export class RangeReader {
     if (listedRevision !== wanted) return this.#violate(asked, `is shown ${listedRevision} instead of ${wanted}`)
     const all = this.#entriesIn(range, listedRevision)
     if (reverse) all.reverse()
-    const shown = countOnly ? [] : all.slice(0, limit)
+    const { observer, situations } = this.#cluster
+    const entries = items.flatMap((item) => (item.kind === 'entry' ? [item.entry] : []))
+    const leftThere = rest === undefined ? [] : this.#entriesIn(rest, listedRevision).map(({ key }) => key)
+    if (reverse) leftThere.reverse()
+    const covered = countOnly ? [] : all.slice(0, all.length - leftThere.length)
+    const read = currentRead(asked, request.hasExpiries === true ? revision : listedRevision, revision)
+    const shown = observer.oracle.visible(covered, entries, read)
+    const hasOmitted = shown.length < covered.length
+    if (hasOmitted) situations.met('overdue-in-listing')
+    if (request.hasExpiries === true)
+      for (const entry of entries) observer.oracle.onExpiryRead(asked.member.name, entry, asked.after)
     const found = items.map((item) => (item.kind === 'entry' ? describe(item.entry) : item.kind))
     const made = shown.map(describe)
     if (found.join('\n') !== made.join('\n'))
       this.#violate(asked, `is shown ${found.join(', ')} at ${listedRevision}, not ${made.join(', ')}`)
     if (count !== (countOnly ? all.length : shown.length)) this.#violate(asked, `counts ${count} at ${listedRevision}`)
-    const left = countOnly ? [] : all.slice(limit).map(({ key }) => key)
-    const leftThere = rest === undefined ? [] : this.#entriesIn(rest, listedRevision).map(({ key }) => key)
-    if (reverse) leftThere.reverse()
+    // A page that runs out of time while it replaces expired keys may be short, but not empty.
+    const least = rest === undefined ? 0 : hasOmitted ? 1 : limit
+    if (shown.length < least || shown.length > limit) this.#violate(asked, `is shown ${shown.length} of ${limit} keys`)
+    const left = countOnly ? [] : all.slice(covered.length).map(({ key }) => key)
     if (left.join() !== leftThere.join() || (rest !== undefined && left.length === 0))
       this.#violate(asked, `is sent on to ${leftThere.join()} at ${listedRevision}, not to ${left.join()}`)
   }
@@ -224,6 +243,10 @@ export class RangeReader {
     )
   }
 }
+
+/** Undefined if the revision that was read is earlier than the store's. */
+const currentRead = ({ after }: Asked, readAt: number, revision: number): CurrentRead | undefined =>
+  readAt < revision ? undefined : { after, revision }
 
 const describe = ({ key, modRevision, createRevision, version, lease, value }: KeyEntry): string =>
   `${key} ${modRevision} ${createRevision} ${version} ${lease} ${value.length} ${Buffer.from(value.subarray(0, 16)).toString('latin1')}`

@@ -1,6 +1,7 @@
 // Runs one seed. The cluster forms, and faults are injected while clients work (safety). A random majority is then
 // healed and must make progress while the rest stays down (liveness). Finally the history is checked for
 // linearizability.
+import { rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { setMemoryTtlMax } from '../../support/memory-ttl.ts'
@@ -29,6 +30,7 @@ import { TTL_MS_MAX, WAIT_MS_MAX } from './command-mix.ts'
 import { ElectionObserver } from './election-observers.ts'
 import { LibraryApplication } from './library-application.ts'
 import { RangeReader } from './readers.ts'
+import { TTL_PREFIX } from './ttl-checker.ts'
 import { ttlClients } from './ttl-client.ts'
 import { Watcher } from './watchers.ts'
 import { Workload } from './workload.ts'
@@ -153,11 +155,14 @@ async function runNativeClients(
     (_, at) => new LibraryApplication(cluster, prng.fork('program'), `p${at + 1}`),
   )
   const ttlUsers = ttlClients(cluster, workload, prng)
+  if (ttlUsers.length > 0) watchers.push(new Watcher(cluster, prng.fork('lister'), 'wt', rangeOfPrefix(TTL_PREFIX)))
   await form(cluster, workload, nemesis)
   for (const each of [...watchers, ...readers, ...observers, ...programs, ...ttlUsers]) each.start()
   operators.start()
+  if (ttlUsers.length > 0) cluster.backlog.start(prng.fork('backlog'), swarm.ttls.backlogEveryMs, cluster.everybody)
   await world.run(swarm.safetyMs)
   nemesis.stop()
+  cluster.backlog.stop()
   operators.stop()
   const healed = await recover(cluster, workload, prng.fork('liveness'))
   await finishUpgrade(cluster, healed)

@@ -20,13 +20,17 @@ const IDLE = rotating(seedsOr(5), 1)
 /** Seeds with hundreds of calls in progress. */
 const BURSTS = rotating(seedsOr(10), 1)
 
+/** These need a cluster at version 10. A later one rarely renews a timer late, because that timer is overdue. */
+const OF_VERSION_10 = ['timer-renewed-late', 'overdue-before-upgrade', 'overdue-at-upgrade']
+
 describe('a cluster under faults keeps its guarantees', () => {
   const results: SeedResult[] = []
   for (const seed of SEEDS) {
     const { upgrade, ttls } = swarmOf(new Prng(seed), {})
     const timers = ttls.clients === 0 ? '' : ' with timers'
     const from = upgrade.fromVersion === undefined ? '' : ` upgrades from cluster version ${upgrade.fromVersion}`
-    it(`seed ${seed}${timers}${from}`, async () => {
+    const unfinished = upgrade.isUnfinished ? ' finishes an upgrade' : ''
+    it(`seed ${seed}${timers}${from}${unfinished}`, async () => {
       const result = await runSeed(seed)
       results.push(result)
       expectPassed(result)
@@ -35,8 +39,20 @@ describe('a cluster under faults keeps its guarantees', () => {
 
   it('the default seeds together reach every situation of TTLs', () => {
     if (IS_SEED_GIVEN || results.length < SEED_COUNT) return
-    const wanted = Object.keys(SITUATIONS).filter((name) => /timer|ttl/.test(name))
+    const wanted = Object.keys(SITUATIONS).filter(
+      (name) => /timer|ttl|overdue|bounds/.test(name) && !OF_VERSION_10.includes(name),
+    )
     expect(results.flatMap(({ situations }) => Object.keys(situations))).toEqual(expect.arrayContaining(wanted))
+  })
+
+  it('two seeds with timers together reach the situations of cluster version 10', async () => {
+    const counts = {}
+    for (const seed of [47, 52]) {
+      const result = await runSeed(seed)
+      expectPassed(result)
+      addCounts(counts, result.situations)
+    }
+    expect(Object.keys(counts)).toEqual(expect.arrayContaining(OF_VERSION_10))
   })
 
   it('seed 270105100 lets a waiter whose reads fail claim its turn', async () => expectPassed(await runSeed(270105100)))

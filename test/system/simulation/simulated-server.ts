@@ -42,11 +42,12 @@ function withObservedReads(
   view: NodeWithValues,
 ): NodeWithValues {
   const read: NodeWithValues['read'] = (key, options, done) => {
-    const floor = observer.revisionMax
+    const { revisionMax: floor, appliedMax: after } = observer
     view.read(key, options, (outcome, timing) => {
       if (host.isAlive && options.consistency === 'linearizable' && !(outcome instanceof QuorateError)) {
-        observer.onRead(name, floor, outcome.revision)
-        observer.oracle.onRead(name, key, outcome.entry, outcome.revision)
+        const { entry, revision } = outcome
+        observer.onRead(name, floor, revision)
+        observer.oracle.onRead(name, key, entry, revision, { after, revision })
       }
       done(outcome, timing)
     })

@@ -1,6 +1,6 @@
 // The parameters of a seed: sizes, rates and the enabled kinds of fault. Each seed draws its own (swarm testing),
 // because a run without partitions reaches states that a run with many does not. A failure prints all of them.
-import { CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
+import { CLUSTER_VERSION_MAX, CLUSTER_VERSION_MIN } from '../../../src/api/cluster-version.ts'
 import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { Slowness } from './slow/slowness.ts'
@@ -107,10 +107,14 @@ export interface Swarm {
     readonly memoryMsMax: number
     /** Clients that work only with TTLs (ttl-client.ts). */
     readonly clients: number
+    /** The deletion of expired keys is delayed (backlog.ts). */
+    readonly backlogEveryMs: number
   }
   readonly upgrade: {
     /** The cluster starts with release 0.13.0 at this cluster version. Undefined: it starts with this release. */
     readonly fromVersion: number | undefined
+    /** The cluster starts with this release, but at `UNFINISHED_VERSION`. */
+    readonly isUnfinished: boolean
     readonly mode: 'auto' | 'manual'
     /** A member restarts with the other release. */
     readonly changeEveryMs: number
@@ -143,8 +147,12 @@ export interface Swarm {
 /** Never: later than any run ends. */
 export const NEVER = 1e12
 
+/** The cluster version of a cluster whose members have all been upgraded from the last release. */
+export const UNFINISHED_VERSION = CLUSTER_VERSION_MAX - 1
+
 export const NO_UPGRADE: Swarm['upgrade'] = {
   fromVersion: undefined,
+  isUnfinished: false,
   mode: 'manual',
   changeEveryMs: NEVER,
   finishEveryMs: NEVER,
@@ -190,7 +198,7 @@ export function drawSwarm(prng: Prng, choice: SwarmChoice = {}): Swarm {
   }
   const electionTimeoutMs = prng.between(15, 40) * 10
   const nodes = prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7])
-  return {
+  const swarm: Swarm = {
     nodes: choice.nodes ?? nodes,
     clients: prng.pick([1, 2, 3, 4, 6, 8, 12, 16]),
     keys: prng.pick([1, 2, 3, 5, 8, 20]),
@@ -268,8 +276,11 @@ export function drawSwarm(prng: Prng, choice: SwarmChoice = {}): Swarm {
     },
     members: drawMembers(prng, isCalm),
     upgrade: prng.chance(1, 4) && !isCalm ? drawUpgrade(prng) : NO_UPGRADE,
-    ttls: drawTtls(prng),
+    ttls: drawTtls(prng, isCalm),
   }
+  // Timers that are overdue at the old version must be gone as soon as the version is raised.
+  if (swarm.ttls.clients === 0 || swarm.upgrade !== NO_UPGRADE || isCalm || prng.chance(1, 2)) return swarm
+  return { ...swarm, upgrade: { ...NO_UPGRADE, isUnfinished: true } }
 }
 
 /** A cluster of the current release that forms before the faults begin, and whose members never change. */
@@ -303,6 +314,7 @@ function drawMembers(prng: Prng, isCalm: boolean): Swarm['members'] {
 function drawUpgrade(prng: Prng): Swarm['upgrade'] {
   return {
     fromVersion: prng.between(1, CLUSTER_VERSION_MIN - 1),
+    isUnfinished: false,
     mode: prng.chance(1, 4) ? 'auto' : 'manual',
     // With the longest intervals, the first member may be upgraded only after the cluster is healed.
     changeEveryMs: prng.pick([2_000, 5_000, 10_000, 30_000]),
@@ -311,8 +323,9 @@ function drawUpgrade(prng: Prng): Swarm['upgrade'] {
 }
 
 /** With the real threshold, all TTLs of the usual clients stay in memory. */
-function drawTtls(prng: Prng): Swarm['ttls'] {
+function drawTtls(prng: Prng, isCalm: boolean): Swarm['ttls'] {
   const memoryMsMax = prng.pick([200, 1_000])
   const clients = prng.pick([1, 0, 0, 2])
-  return { memoryMsMax: clients === 0 ? KV_LIMITS.memoryTtlMsMax : memoryMsMax, clients }
+  const backlogEveryMs = clients === 0 || isCalm ? NEVER : prng.pick([500, 1_000, 4_000, NEVER])
+  return { memoryMsMax: clients === 0 ? KV_LIMITS.memoryTtlMsMax : memoryMsMax, clients, backlogEveryMs }
 }

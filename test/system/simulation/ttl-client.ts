@@ -1,7 +1,16 @@
 // A client that works with TTLs on both sides of the seed's threshold. It creates timers, and then renews, revokes,
-// shares, overwrites, deletes and reads them. It takes their ids from the checker, so that it needs no read first.
-import { NO_CONDITION, type ClientCommand, type PutCommand, type TxnOperation } from '../../../src/api/commands.ts'
+// shares, keeps, changes, overwrites, deletes and reads them. It also counts with bounds. It takes the ids of the timers
+// from the checker, so that it needs no read first, and prefers those that are overdue.
+import {
+  NO_CONDITION,
+  type AddCommand,
+  type ClientCommand,
+  type TouchCommand,
+  type PutCommand,
+  type TxnOperation,
+} from '../../../src/api/commands.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
+import { rangeOfKey, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { SINCE } from '../../../src/api/replay-rules.ts'
 import { timerId } from '../../../src/kv/tables/timer-rows.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
@@ -10,12 +19,18 @@ import type { SimulatedCluster } from './cluster.ts'
 import { TTL_MS_MAX } from './command-mix.ts'
 import { callerOf } from './direct-client.ts'
 import { drawMs } from './links.ts'
+import { TTL_PREFIX } from './ttl-checker.ts'
 import type { Caller, Workload } from './workload.ts'
 
-const PREFIX = 'ttl/'
 /** There are enough keys that many timers expire before their key is written again. */
 const KEYS = 16
+const COUNTERS = 2
+const COUNTER_MAX = 6n
+/** Matches the keys that are not counters. */
+const TARGET = new RegExp(`^${TTL_PREFIX}[0-9a-f]$`)
 const THINK_MS_MEAN = 70
+/** How often a call chooses an overdue key, if there is one. Most writes delete such a key. */
+const OVERDUE_PERCENT = { reads: 70, writes: 20 }
 const TIMEOUT_MS = 1_000
 const LINEARIZABLE: NodeReadOptions = {
   consistency: 'linearizable',
@@ -34,7 +49,7 @@ interface Target {
 export const ttlClients = (cluster: SimulatedCluster, workload: Workload, prng: Prng): readonly TtlClient[] =>
   Array.from(
     { length: cluster.swarm.ttls.clients },
-    (_, at) => new TtlClient(cluster, workload, prng.fork('ttl client'), `t${at + 1}`),
+    (_, at) => new TtlClient(cluster, workload, prng.fork('ttl client'), at + 1),
   )
 
 class TtlClient {
@@ -43,21 +58,23 @@ class TtlClient {
   readonly #prng: Prng
   readonly #name: string
   readonly #caller: Caller
-  /** Makes each range unique, because the oracle takes an equal command for a retry. */
-  #ranges = 0
+  /** Makes commands unique, because the oracle takes an equal command for a retry. */
+  #nonce: number
   #isStopped = false
 
-  constructor(cluster: SimulatedCluster, workload: Workload, prng: Prng, name: string) {
+  constructor(cluster: SimulatedCluster, workload: Workload, prng: Prng, number: number) {
     this.#cluster = cluster
     this.#workload = workload
     this.#prng = prng
-    this.#name = name
+    this.#name = `t${number}`
+    this.#nonce = number * 1_000_000
     this.#caller = workload.newCaller(false)
   }
 
   start(): void {
     this.#cluster.observer.oracle.ttls.onScan = (name) => this.#renewDuringScan(name)
     this.#next()
+    this.#nextRead()
   }
 
   stop(): void {
@@ -67,13 +84,23 @@ class TtlClient {
   readonly #next = (): void => {
     this.#cluster.world.after(drawMs(this.#prng, 1, THINK_MS_MEAN), () => {
       if (this.#isStopped) return
-      if (this.#prng.chance(1, 2)) this.#read(this.#target())
-      this.#write(this.#target())
+      this.#write(this.#target(OVERDUE_PERCENT.writes))
+    })
+  }
+
+  /** Reads do not wait for the writes, which can take seconds during faults. */
+  #nextRead(): void {
+    this.#cluster.world.after(drawMs(this.#prng, 1, 3 * THINK_MS_MEAN), () => {
+      if (this.#isStopped) return
+      this.#read(this.#target(OVERDUE_PERCENT.reads))
+      this.#nextRead()
     })
   }
 
   #write({ lease, key }: Target): void {
     const workload = this.#workload
+    // Before the upgrade, the newer commands are rare, because they are only rejected.
+    if (this.#prng.chance(1, this.#version >= SINCE.keyTtls ? 3 : 30)) return this.#writeByKey(key)
     const at = this.#prng.below(100)
     if (at < 48) this.#send(this.#put(this.#key(), { ttlMs: this.#ttlMs() }))
     else if (at < 62) this.#send({ op: 'lease-keep-alive', lease }, false)
@@ -83,7 +110,38 @@ class TtlClient {
     else if (at < 83) this.#send(this.#put(this.#key(), { lease }))
     else if (at < 92) this.#send(this.#txn({ lease, key }))
     else if (at < 98) workload.ask(this.#name, this.#caller, workload.writeRequest(key, TIMEOUT_MS), this.#next)
-    else this.#send({ op: 'delete-range', range: { from: key, to: `${PREFIX}~${this.#name}.${++this.#ranges}` } })
+    else this.#send({ op: 'delete-range', range: { from: key, to: `${TTL_PREFIX}~${++this.#nonce}` } })
+  }
+
+  /** Sends a command that needs no lease id. */
+  #writeByKey(key: string): void {
+    const at = this.#prng.below(100)
+    if (at < 40) this.#send(this.#touch(key), false)
+    else if (at < 58) this.#send(this.#put(key, { keepsTtl: true }))
+    else if (at < 85) this.#send(this.#add())
+    else {
+      const success = [this.#touch(key), this.#put(this.#key(key), { ttlMs: this.#ttlMs() }), this.#add()]
+      this.#send({ op: 'txn', compares: [], success, failure: [] })
+    }
+  }
+
+  #touch(key: string): TouchCommand {
+    const restart = { op: 'touch', key, condition: NO_CONDITION } as const
+    if (this.#prng.chance(3, 5)) return restart
+    return { ...restart, newTtlMs: this.#prng.chance(1, 4) ? Infinity : this.#ttlMs() }
+  }
+
+  /** The bound that the amount moves away from is never reached, and makes the command unique. */
+  #add(): AddCommand {
+    const prng = this.#prng
+    const [by, far] = [BigInt(prng.pick([1, 2, 3, -2])), BigInt(++this.#nonce)]
+    const bounds = by > 0n ? { min: -far, max: COUNTER_MAX } : { min: 0n, max: far }
+    const key = `${TTL_PREFIX}n${prng.below(COUNTERS)}`
+    return { op: 'add', key, by, condition: NO_CONDITION, ...bounds, ttlMs: this.#ttlMs() }
+  }
+
+  get #version(): number {
+    return this.#cluster.observer.oracle.versions.version
   }
 
   #send(command: ClientCommand, isUnique = true): void {
@@ -108,7 +166,7 @@ class TtlClient {
     const prng = this.#prng
     const other = this.#key(key)
     const revise = { op: 'revise', key, newValue: this.#workload.value(), wantsPrevious: false } as const
-    const mayRevise = this.#cluster.observer.oracle.versions.version >= SINCE.timers
+    const mayRevise = this.#version >= SINCE.timers
     const ofKey = prng.pick<TxnOperation>([
       { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false },
       this.#put(key, { ttlMs: this.#ttlMs() }),
@@ -123,12 +181,12 @@ class TtlClient {
     }
   }
 
-  /** Reads the timer from any node, through its id or through its key. */
+  /** Reads the timer from any node: through its id, through its key, or in a transaction. */
   #read({ lease, key }: Target): void {
-    const { members, observer } = this.#cluster
+    const { members, observer, leader, situations } = this.#cluster
     const member = members[this.#prng.below(members.length)]!
     const { host, node, name } = member
-    const isById = this.#prng.chance(1, 2)
+    const way = this.#prng.below(3)
     if (!member.isUp || host === undefined || node === undefined) return
     const after = observer.appliedMax
     const isResult = <T>(outcome: T | QuorateError): outcome is T => host.isAlive && !(outcome instanceof QuorateError)
@@ -143,26 +201,51 @@ class TtlClient {
     const get = (): void =>
       node.unrestricted.read(key, LINEARIZABLE, (outcome) => {
         if (!isResult(outcome)) return
-        observer.oracle.onRead(name, key, outcome.entry, outcome.revision)
-        if (outcome.entry !== undefined) observer.oracle.onExpiryRead(name, outcome.entry, after)
+        const { entry, revision } = outcome
+        observer.oracle.onRead(name, key, entry, revision, { after, revision })
+        if (entry !== undefined) observer.oracle.onExpiryRead(name, entry, after)
+        else if (leader?.disk.freeBytes === 0 && observer.oracle.model.at(revision).has(key))
+          situations.met('overdue-on-full-disk')
       })
-    host.input(isById ? inspect : get)
+    if (way < 2) return host.input(way === 0 ? inspect : get)
+    const mixed = { command: this.#readOnlyTxn(key), isUnique: false, isAcquired: false }
+    this.#workload.send(this.#name, callerOf(this.#cluster, member), mixed, () => {})
+  }
+
+  #readOnlyTxn(key: string): ClientCommand {
+    const prng = this.#prng
+    const get = {
+      op: 'get',
+      limit: prng.pick([1, 3, 100]),
+      reverse: prng.chance(1, 2),
+      keysOnly: false,
+      countOnly: false,
+    } as const
+    return {
+      op: 'txn',
+      compares: [{ range: rangeOfKey(key), target: 'version', operator: '>', operand: 0 }],
+      success: [{ ...get, range: rangeOfKey(key) }],
+      failure: [{ ...get, range: rangeOfPrefix(TTL_PREFIX) }],
+    }
   }
 
   /** Without a timer, as below cluster version 10, the client names one that does not exist. */
-  #target(): Target {
-    const timers = [...this.#cluster.observer.oracle.ttls.timers].flatMap(([lease, { keys }]) =>
-      [...keys].filter((key) => key.startsWith(PREFIX)).map((key) => ({ lease, key })),
+  #target(overduePercent: number): Target {
+    const { ttls } = this.#cluster.observer.oracle
+    const overdue = ttls.overdue()
+    const leases = overdue.length > 0 && this.#prng.chance(overduePercent, 100) ? overdue : [...ttls.timers.keys()]
+    const timers = leases.flatMap((lease) =>
+      [...ttls.timers.get(lease)!.keys].filter((key) => TARGET.test(key)).map((key) => ({ lease, key })),
     )
     return timers[this.#prng.below(Math.max(1, timers.length))] ?? { lease: timerId(1), key: this.#key() }
   }
 
   #key(except?: string): string {
-    const key = PREFIX + this.#prng.below(KEYS).toString(16)
+    const key = TTL_PREFIX + this.#prng.below(KEYS).toString(16)
     return key === except ? this.#key(except) : key
   }
 
-  #put(key: string, lease: Pick<PutCommand, 'lease' | 'ttlMs'>): PutCommand {
+  #put(key: string, lease: Pick<PutCommand, 'lease' | 'ttlMs' | 'keepsTtl'>): PutCommand {
     const value = this.#workload.value()
     const wantsPrevious = this.#prng.chance(1, 4)
     return { op: 'put', key, value, contentType: '', condition: NO_CONDITION, wantsPrevious, ...lease }

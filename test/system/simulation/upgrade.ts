@@ -10,6 +10,9 @@ import type { Timers } from './timers.ts'
 
 const RAISE_WITHIN_MS = 60_000
 const ASK_EVERY_MS = 1_000
+const LOOK_EVERY_MS = 200
+/** Until then, the clients work at the old version. */
+const FINISH_FROM_MS = 8_000
 
 /** The first upgraded member ends the old version within moments, so the faults are aimed at the raise. */
 export function startUpgrade(cluster: SimulatedCluster, prng: Prng, timers: Timers): void {
@@ -35,6 +38,16 @@ export function startUpgrade(cluster: SimulatedCluster, prng: Prng, timers: Time
     })
 }
 
+/** Finishes the upgrade of a cluster whose members have all been upgraded, at a time when a timer is overdue. */
+export function finishDuringBacklog(cluster: SimulatedCluster, prng: Prng, timers: Timers): void {
+  const { ttls, versions } = cluster.observer.oracle
+  timers.every(LOOK_EVERY_MS, () => {
+    const { world, members } = cluster
+    if (world.nowMs < FINISH_FROM_MS || versions.version === CLUSTER_VERSION_MAX || ttls.overdue().length === 0) return
+    requestFinish(cluster, members[prng.below(members.length)]!, prng.chance(1, 2))
+  })
+}
+
 /** A member that was left out of `upgrade finish` can return only with the new release. */
 export function upgradeExcluded({ observer }: SimulatedCluster, core: readonly Member[]): void {
   if (observer.oracle.versions.version <= PREVIOUS_VERSION_MAX) return
@@ -50,7 +63,7 @@ export async function finishUpgrade(cluster: SimulatedCluster, core: readonly Me
   if (healedVoters.every(({ isPrevious }) => isPrevious)) healedVoters[0]?.changeRelease(20)
   if (!(await world.run(RAISE_WITHIN_MS, () => versions.version >= CLUSTER_VERSION_MIN)))
     world.violate(`a healed majority stays at cluster version ${versions.version}: ${cluster.describe()}`)
-  if (swarm.upgrade.fromVersion === undefined) return
+  if (swarm.upgrade.fromVersion === undefined && !swarm.upgrade.isUnfinished) return
   // After a rough start, members outside the core can be reachable too, and the leader then needs their support.
   const isReachable = ({ info }: Member): boolean =>
     !observer.configurations.isRemoved(info.id) && cluster.links.isOpen(core[0]!.info.id, info.id)

@@ -10,6 +10,7 @@ import { present } from '../../../src/lib/assert.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { ModelChange } from '../../kv/model-state.ts'
 import type { SimulatedCluster } from './cluster.ts'
+import type { CurrentRead } from './expired-keys.ts'
 import type { Host } from './host.ts'
 import { drawMs } from './links.ts'
 import type { Member } from './member.ts'
@@ -30,6 +31,7 @@ export class Watcher {
   readonly #name: string
   readonly #range: KeyRange
   readonly #wantsPrevious: boolean
+  readonly #relists: boolean
   #isSlow: boolean
   /** All events up to here were delivered; undefined: it does not know where it is. */
   position: number | undefined
@@ -41,11 +43,13 @@ export class Watcher {
   #installs = 0
   #handle: WatchHandle | undefined
 
-  constructor(cluster: SimulatedCluster, prng: Prng, name: string) {
+  /** With `relisted`, it watches that range, and often starts again with a listing. */
+  constructor(cluster: SimulatedCluster, prng: Prng, name: string, relisted?: KeyRange) {
     this.#cluster = cluster
     this.#prng = prng
     this.#name = name
-    this.#range = present(RANGES[prng.below(RANGES.length)], 'a range')
+    this.#relists = relisted !== undefined
+    this.#range = relisted ?? present(RANGES[prng.below(RANGES.length)], 'a range')
     this.#wantsPrevious = prng.chance(1, 4)
     this.#isSlow = prng.chance(1, 2)
   }
@@ -78,10 +82,12 @@ export class Watcher {
   #look(): void {
     const { world } = this.#cluster
     world.after(drawMs(this.#prng, 50, 400), () => {
+      const isRelisting = this.#relists && this.#among === undefined
       if (this.#host === undefined || !this.#host.isAlive) this.#again(drawMs(this.#prng, 1, 100))
-      else if (this.#prng.chance(1, 40)) {
+      else if (this.#prng.chance(1, isRelisting ? 2 : 40)) {
         const handle = this.#handle
         this.#host.input(() => handle?.cancel())
+        if (isRelisting) this.position = undefined
         this.#again(drawMs(this.#prng, 1, 200))
       }
       this.#look()
@@ -107,7 +113,7 @@ export class Watcher {
     host.input(() => {
       const { node } = member
       if (node === undefined || life !== this.#life) return
-      const floor = observer.revisionMax
+      const { revisionMax: floor, appliedMax: after } = observer
       if (start === 'past') this.position = Math.max(0, floor - this.#prng.below(60))
       if (start === 'now' || start === 'initial') this.position = undefined
       if (start === 'resume') situations.met('watch-resumed')
@@ -118,7 +124,7 @@ export class Watcher {
       const wanted = { range: this.#range, fromRevision, wantsInitial, wantsPrevious: this.#wantsPrevious }
       this.#handle = node.unrestricted.watch(
         { ...wanted, only: undefined, timeoutMs: TIMEOUT_MS },
-        this.#sink({ member, host, life, floor, fromRevision }),
+        this.#sink({ member, host, life, floor, after, fromRevision }),
       )
     })
   }
@@ -128,9 +134,10 @@ export class Watcher {
     host: Host
     life: number
     floor: number
+    after: number
     fromRevision: number | undefined
   }): WatchSink {
-    const { member, host, life, floor } = parts
+    const { member, host, life, floor, after } = parts
     const initial = new Map<string, KeyEntry>()
     /** True when it is still the one that is listened to. */
     const hears = (): boolean => host.isAlive && life === this.#life
@@ -142,7 +149,7 @@ export class Watcher {
       },
       onSync: (revision) => {
         if (!hears()) return true
-        this.#checkInitial(member, initial, revision, floor)
+        this.#checkInitial(member, initial, { after, revision }, floor)
         this.position = revision
         return this.#goesOn(host, life)
       },
@@ -240,10 +247,13 @@ export class Watcher {
     }
   }
 
-  #checkInitial(member: Member, found: ReadonlyMap<string, KeyEntry>, revision: number, floor: number): void {
+  #checkInitial(member: Member, found: ReadonlyMap<string, KeyEntry>, read: CurrentRead, floor: number): void {
+    const { revision } = read
     if (revision < floor) this.#violate(member, `lists what there is at ${revision}, when ${floor} had been reached`)
-    const { model } = this.#cluster.observer.oracle
-    const wanted = [...model.at(revision).values()].filter(({ key }) => isInRange(this.#range, key))
+    const { oracle } = this.#cluster.observer
+    const stored = [...oracle.model.at(revision).values()].filter(({ key }) => isInRange(this.#range, key))
+    const wanted = oracle.visible(stored, [...found.values()], read)
+    if (wanted.length < stored.length) this.#cluster.situations.met('overdue-in-watch')
     const isSame = ({ key, modRevision, value }: KeyEntry): boolean =>
       found.get(key)?.modRevision === modRevision && text(found.get(key)?.value) === text(value)
     if (wanted.length !== found.size || !wanted.every(isSame))

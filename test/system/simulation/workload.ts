@@ -51,6 +51,8 @@ interface Access {
   readonly timeoutMs: number
 }
 
+const isMiss = (output: QuorateOutput): boolean => output.kind === 'got' && output.entry === undefined
+
 export class Workload {
   readonly history = new HistoryRecorder<QuorateInput, QuorateOutput>()
   answered = 0
@@ -259,7 +261,9 @@ export class Workload {
       switch (reply.kind) {
         case 'answered':
           this.answered++
-          this.history.complete(id, reply.output)
+          // The register model knows no time, so only the oracle can judge a read that omits an expired key.
+          if (isMiss(reply.output) && observer.oracle.expired.mayHaveHidden(input.key, after)) this.history.refuse(id)
+          else this.history.complete(id, reply.output)
           if (request.kind === 'write') observer.oracle.onOutput(request.command, reply.output, after)
           this.#learn(request, reply.output)
           break

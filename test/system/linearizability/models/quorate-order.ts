@@ -52,7 +52,9 @@ function placesTold(
 ): Place[] {
   const written = new Map<string, number>()
   for (const [key, timeline] of timelines)
-    for (const { value, revision } of timeline) if (value !== undefined) written.set(`${key}\n${value}`, revision)
+    // The first change with a value is the put. A change of the key's TTL writes the same value again.
+    for (const { value, revision } of timeline)
+      if (value !== undefined) written.getOrInsert(`${key}\n${value}`, revision)
   return operations.map(({ input, outcome }) => {
     if (outcome.kind === 'completed') return placeOfAnswer(outcome.output)
     if (outcome.kind === 'not-applied' || input.op !== 'put') return NOWHERE

@@ -35,7 +35,7 @@ interface BurstCall {
 }
 
 /** Tells whether a state of the store explains the result of a read. */
-type Explains = (state: Entries) => boolean
+type Explains = (state: Entries, isSame: (found: Entry | undefined, stored: KeyEntry | undefined) => boolean) => boolean
 
 const PAST_REVISIONS_MAX = 50
 
@@ -70,7 +70,7 @@ export class BurstClient {
   /** Resolves with the error code if the call fails. */
   async call(kind: LibraryCall, call: BurstCall): Promise<string | undefined> {
     const { world, observer, situations } = this.#cluster
-    const floor = observer.revisionMax
+    const { revisionMax: floor, appliedMax: after } = observer
     try {
       if (kind === 'txn') await this.#txn(call)
       else if (kind === 'lock' || kind === 'permit' || kind === 'lease')
@@ -78,7 +78,7 @@ export class BurstClient {
       else if (kind === 'past get' || kind === 'stale get') await this.#getAt(kind, call)
       else {
         const explains = await this.#snapshot(kind, call)
-        this.#expectState(kind, floor, observer.revisionMax, explains)
+        this.#expectState(kind, floor, observer.revisionMax, after, explains)
         situations.met('snapshot-read')
       }
       world.note('reply', this.name, kind)
@@ -99,13 +99,13 @@ export class BurstClient {
       const entries = await (kind === 'getMany'
         ? client.getMany(keys, { timeoutMs })
         : client.transaction((tx) => Promise.all(keys.map((each) => tx.get(each))), { timeoutMs }))
-      return (state) => keys.every((each, at) => isSame(entries[at], state.get(each)))
+      return (state, isSame) => keys.every((each, at) => isSame(entries[at], state.get(each)))
     }
     if (kind === 'stepwise transaction') {
       const keys = [key(), key(), key()]
       const read = async (tx: Transaction) => [await tx.get(keys[0]!), await tx.get(keys[1]!), await tx.get(keys[2]!)]
       const entries = await client.transaction(read, { timeoutMs })
-      return (state) => keys.every((each, at) => isSame(entries[at], state.get(each)))
+      return (state, isSame) => keys.every((each, at) => isSame(entries[at], state.get(each)))
     }
     const prefix = key().slice(0, this.#prng.between(1, 2))
     const keysIn = (state: Entries): string[] => [...state.keys()].filter((each) => each.startsWith(prefix))
@@ -116,9 +116,14 @@ export class BurstClient {
     const listed: Entry[] = []
     for await (const entry of client.list(prefix, { timeoutMs, pageSize: this.#prng.pick([40, 1_000]) }))
       listed.push(entry)
-    return (state) =>
-      listed.every((entry) => isSame(entry, state.get(keyString(entry.key)))) &&
-      listed.map((entry) => entry.key).join() === keysIn(state).sort().join()
+    const byKey = new Map(listed.map((entry) => [keyString(entry.key), entry]))
+    return (state, isSame) => {
+      const keys = keysIn(state).sort()
+      return (
+        keys.every((each) => isSame(byKey.get(each), state.get(each))) &&
+        listed.map((entry) => entry.key).join() === keys.filter((each) => byKey.has(each)).join()
+      )
+    }
   }
 
   async #getAt(kind: 'past get' | 'stale get', { key: anyKey, timeoutMs }: BurstCall): Promise<void> {
@@ -127,8 +132,9 @@ export class BurstClient {
     const isPast = kind === 'past get'
     const revision = Math.max(1, observer.revisionMax - (isPast ? this.#prng.below(PAST_REVISIONS_MAX) : 0))
     const options = isPast ? { revision } : ({ consistency: 'stale', minRevision: revision } as const)
+    const after = revision < observer.revisionMax ? undefined : 0
     const entry = await this.#client.get(key, { ...options, timeoutMs })
-    this.#expectState(kind, revision, isPast ? revision : observer.revisionMax, (state) =>
+    this.#expectState(kind, revision, isPast ? revision : observer.revisionMax, after, (state, isSame) =>
       isSame(entry, state.get(key)),
     )
   }
@@ -145,14 +151,18 @@ export class BurstClient {
     for (const value of values.values()) this.#cluster.observer.onAcknowledged(valueText(value), revision)
   }
 
-  #expectState(kind: LibraryCall, first: number, last: number, explains: Explains): void {
+  /** The read has seen the log entry `after`. That is undefined for a read of an earlier revision. */
+  #expectState(kind: LibraryCall, first: number, last: number, after: number | undefined, explains: Explains): void {
     const { world, observer } = this.#cluster
-    for (let revision = first; revision <= last; revision++) if (explains(observer.oracle.model.at(revision))) return
+    const { model, expired } = observer.oracle
+    const read = after === undefined ? undefined : { after, revision: first }
+    const isSame = (found: Entry | undefined, stored: KeyEntry | undefined): boolean => {
+      if (stored === undefined) return found === undefined
+      if (found === undefined) return expired.mayOmit(stored, read)
+      const isStored = found.revision === stored.modRevision && Buffer.compare(found.value, stored.value) === 0
+      return isStored && !expired.mustOmit(stored, read)
+    }
+    for (let revision = first; revision <= last; revision++) if (explains(model.at(revision), isSame)) return
     world.violate(`the result of a ${kind} by ${this.name} matches no revision from ${first} to ${last}`)
   }
 }
-
-const isSame = (found: Entry | undefined, stored: KeyEntry | undefined): boolean =>
-  found === undefined || stored === undefined
-    ? found === stored
-    : found.revision === stored.modRevision && Buffer.compare(found.value, stored.value) === 0

@@ -91,6 +91,7 @@ export class BurstRun {
     const reader = new RangeReader(cluster, this.#prng.fork('reader'), 'r1')
     const ttlUsers = ttlClients(cluster, this.#workload, this.#prng)
     for (const each of [...watchers, reader, ...ttlUsers]) each.start()
+    if (ttlUsers.length > 0) cluster.backlog.start(this.#prng.fork('backlog'), cluster.swarm.ttls.backlogEveryMs)
     const kinds = drawWaves(this.#prng)
     for (const [at, kind] of kinds.entries()) {
       // Clients remember a proxy's limit, which would keep their batches small in all later waves.
@@ -106,6 +107,7 @@ export class BurstRun {
     healOnly(cluster, members, this.#prng)
     for (const { disk } of members) disk.cancelDoom()
     for (const each of [reader, ...ttlUsers]) each.stop()
+    cluster.backlog.stop()
     for (const watcher of watchers) watcher.move(members)
     await this.#awaitReady()
     this.#retrier.retryAll()
