@@ -138,6 +138,17 @@ export class Machine {
     return (await timers.read(indexed.map(({ number }) => number))).map((timer) => timer?.key)
   }
 
+  /** The values that each key has had, in order. A deletion shows as `expired` or `deleted`. */
+  async histories(): Promise<ReadonlyMap<string, readonly string[]>> {
+    const page = await this.#life!.states.current.changesFrom(2, { recordsMax: 1_000, bytesMax: 1e9 })
+    const histories = new Map<string, string[]>()
+    for (const { key, value, lease } of page!.records) {
+      const deletion = lease === '' ? 'deleted' : 'expired'
+      histories.getOrInsert(key, []).push(value === undefined ? deletion : Buffer.from(value).toString())
+    }
+    return histories
+  }
+
   /** Starts the node from the disk's content. Rejects if the node fails to start or power fails during startup. */
   async start(): Promise<void> {
     const { self, members, network } = this.#options

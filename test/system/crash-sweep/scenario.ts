@@ -1,24 +1,48 @@
 // A short scenario on one or three machines, which records the outcome that each client saw. Each write uses its own
 // key, so the state after a crash can be checked: an acknowledged key must exist, a rejected one must not, and one with
 // an unknown outcome may. Every other key has a timer that outlasts the scenario, and a few more keys must expire.
-import type { KeyEntry } from '../../../src/api/command-results.ts'
+// Only the keys of ttl-cases.ts are written twice.
+import type { CommandResult, KeyEntry } from '../../../src/api/command-results.ts'
+import type { ClientCommand } from '../../../src/api/commands.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { assert } from '../../../src/lib/assert.ts'
 import type { NodeReadResult } from '../../../src/node/facade.ts'
 import type { Survival } from '../../../src/testing/simulated-file-system.ts'
 import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
+import { holdExpiry } from '../../support/held-expiry.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
 import { Machine, put, type Outcome } from './machine.ts'
+import {
+  LONG_TTL_MS,
+  MEMORY_TTL_MS_MAX,
+  putOf,
+  REFERENCE_KEY,
+  SHORT_TTL_MS,
+  stateBefore,
+  TTL_CASES,
+  type KeyState,
+  type TtlCase,
+} from './ttl-cases.ts'
 
 const STEP_MS = 4
 /** Large enough that a few of them fill a segment. */
 const VALUE_BYTES = 1_500
-/** The test lowers the threshold between leases in memory and timers to this TTL. */
-export const MEMORY_TTL_MS_MAX = 20
-const LONG_TTL_MS = 3_600_000
 const EXPIRE_WITHIN_MS = 1_000
 
 const isRefused = (outcome: Outcome): boolean => outcome instanceof QuorateError && outcome.outcome === 'not-applied'
+
+const isResult = (outcome: Outcome | undefined): outcome is CommandResult =>
+  outcome !== undefined && !(outcome instanceof QuorateError)
+
+const textOf = ({ history, expiry }: KeyState): string => `[${history}] with the expiry ${expiry}`
+
+const NEVER_WRITTEN: KeyState = { history: '', expiry: 'none' }
+
+function compareExpiry(expiresAtMs: number | undefined, firstMs = 0): KeyState['expiry'] {
+  if (expiresAtMs === undefined) return 'none'
+  if (expiresAtMs === firstMs) return 'same'
+  return expiresAtMs > firstMs ? 'later' : 'earlier'
+}
 
 export class Scenario {
   readonly machines: readonly Machine[]
@@ -31,6 +55,9 @@ export class Scenario {
   /** The keys that must expire, and those that must keep their timer. */
   readonly #expiring: string[] = []
   readonly #timed = new Set<string>()
+  /** The outcomes of the transaction that creates the keys of the TTL cases, and of the commands that were sent. */
+  #ttlSetup: Outcome | undefined
+  readonly #ttlOutcomes = new Map<TtlCase, Outcome | undefined>()
   #isHalted = false
   #keys = 0
 
@@ -120,13 +147,37 @@ export class Scenario {
   writeExpiring(machine: Machine | undefined): void {
     const { node } = machine ?? {}
     if (node === undefined) return
-    for (const ttlMs of [MEMORY_TTL_MS_MAX, MEMORY_TTL_MS_MAX + 1]) {
+    for (const ttlMs of [MEMORY_TTL_MS_MAX, SHORT_TTL_MS]) {
       const key = `expiring${this.#expiring.length}`
       this.#expiring.push(key)
       put(node, { key, value: Buffer.from(key), ttlMs }, (outcome) => {
         if (!(outcome instanceof QuorateError) && outcome.kind === 'put') this.expiringWrites++
       })
     }
+  }
+
+  /** Sends the commands of the TTL cases in one turn, while the leader is behind with its deletions. */
+  async writeTtlCases(machine: Machine | undefined): Promise<void> {
+    const send = (command: ClientCommand, done: (outcome: Outcome) => void): void =>
+      machine?.node?.write(command, 2_000, done)
+    if (machine?.node === undefined) return
+    const release = holdExpiry()
+    const success = TTL_CASES.map(({ key, ttlMs }) => putOf(key, '5', { ttlMs }))
+    send({ op: 'txn', compares: [], success, failure: [] }, (outcome) => (this.#ttlSetup = outcome))
+    await this.until(() => this.#ttlSetup !== undefined, 3_000)
+    await this.pass(SHORT_TTL_MS)
+    const areOverdue = isResult(this.#ttlSetup) && this.#watched?.isOff !== true
+    for (const each of areOverdue ? TTL_CASES : []) {
+      this.#ttlOutcomes.set(each, undefined)
+      send(each.command, (outcome) => this.#ttlOutcomes.set(each, outcome))
+    }
+    await this.until(() => this.#ttlOutcomes.values().every((outcome) => outcome !== undefined), 3_000)
+    release()
+  }
+
+  /** The number of TTL cases whose command has a result. */
+  get ttlResults(): number {
+    return [...this.#ttlOutcomes.values()].filter(isResult).length
   }
 
   /** Transfers leadership to a machine unless it is already the leader. */
@@ -170,7 +221,7 @@ export class Scenario {
     assert(await this.#writesAgain(), 'no write succeeds after the crash')
     for (const each of this.machines) {
       for (const key of this.#expiring) await this.#checkExpiry(each, key)
-      const timed: string[] = []
+      const timed = await this.#checkTtlCases(each)
       for (const key of this.#outcomes.keys())
         if ((await this.#checkKey(each, key))?.expiresAtMs !== undefined) timed.push(key)
       await this.#checkTimers(each, timed)
@@ -178,12 +229,58 @@ export class Scenario {
     await this.#checkStates()
   }
 
+  /** A read omits an overdue key, so only the history shows that it has been deleted. */
   async #checkExpiry(machine: Machine, key: string): Promise<void> {
-    const endMs = this.#clock.now() + EXPIRE_WITHIN_MS
-    while ((await this.#read(machine, key)) !== undefined) {
-      assert(this.#clock.now() < endMs, `${machine.name} still has ${key}, which should have expired`)
-      await this.pass(MEMORY_TTL_MS_MAX)
+    await this.#read(machine, key)
+    const history = (await this.#historyAfterExpiry(machine, key)).join(' ')
+    assert(history === '' || history === `${key} expired`, `${machine.name} has the history [${history}] for ${key}`)
+    assert((await this.#read(machine, key)) === undefined, `${machine.name} still has ${key}, which has expired`)
+  }
+
+  /** Waits a limited time for the change that follows the key's first value. */
+  async #historyAfterExpiry(machine: Machine, key: string): Promise<readonly string[]> {
+    for (const endMs = this.#clock.now() + EXPIRE_WITHIN_MS; ; await this.pass(MEMORY_TTL_MS_MAX)) {
+      const history = await this.#historyOf(machine, key)
+      if (history.length !== 1 || this.#clock.now() >= endMs) return history
     }
+  }
+
+  async #historyOf(machine: Machine, key: string): Promise<readonly string[]> {
+    let history: readonly string[] = []
+    const reading = machine.histories().then((histories) => void (history = histories.get(key) ?? []))
+    await this.settled(reading, machine)
+    return history
+  }
+
+  /** Returns the keys of the cases that have a timer. */
+  async #checkTtlCases(machine: Machine): Promise<string[]> {
+    const firstExpiryMs = (await this.#read(machine, REFERENCE_KEY))?.expiresAtMs
+    assert(
+      firstExpiryMs !== undefined || !isResult(this.#ttlSetup),
+      `${machine.name} has lost ${REFERENCE_KEY} or its TTL`,
+    )
+    const timed: string[] = []
+    for (const each of TTL_CASES) {
+      const { key, ttlMs } = each
+      const history = await (ttlMs === SHORT_TTL_MS
+        ? this.#historyAfterExpiry(machine, key)
+        : this.#historyOf(machine, key))
+      const expiresAtMs = (await this.#read(machine, key))?.expiresAtMs
+      const found = textOf({ history: history.join(' '), expiry: compareExpiry(expiresAtMs, firstExpiryMs) })
+      const allowed = (firstExpiryMs === undefined ? [NEVER_WRITTEN] : this.#allowedStates(each)).map(textOf)
+      assert(allowed.includes(found), `${machine.name} has ${key} as ${found}, not as ${allowed.join(' or ')}`)
+      if (expiresAtMs !== undefined) timed.push(key)
+    }
+    return timed
+  }
+
+  #allowedStates(each: TtlCase): readonly KeyState[] {
+    const outcome = this.#ttlOutcomes.get(each)
+    if (!this.#ttlOutcomes.has(each) || isRefused(outcome!)) return [stateBefore(each)]
+    if (!isResult(outcome)) return [stateBefore(each), each.after]
+    const result = outcome.kind === 'refused' ? outcome.reason : outcome.kind
+    assert(result === each.result, `the command for ${each.key} has the result ${result}, not ${each.result}`)
+    return [each.after]
   }
 
   /** A key whose timer is missing from the index would never expire, and a timer without a key would stop the node. */
@@ -227,8 +324,7 @@ export class Scenario {
   }
 
   #isAcknowledged(key: string): boolean {
-    const outcome = this.#outcomes.get(key)
-    return outcome !== undefined && !(outcome instanceof QuorateError)
+    return isResult(this.#outcomes.get(key))
   }
 
   async #read({ node, name }: Machine, key: string): Promise<KeyEntry | undefined> {

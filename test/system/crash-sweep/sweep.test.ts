@@ -10,7 +10,8 @@ import type { Survival } from '../../../src/testing/simulated-file-system.ts'
 import { setMemoryTtlMax } from '../../support/memory-ttl.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import type { Machine } from './machine.ts'
-import { MEMORY_TTL_MS_MAX, Scenario } from './scenario.ts'
+import { Scenario } from './scenario.ts'
+import { MEMORY_TTL_MS_MAX, TTL_CASES } from './ttl-cases.ts'
 
 interface Life {
   readonly name: string
@@ -36,7 +37,8 @@ const LIVES: readonly Life[] = [
       await startAll(scenario)
       scenario.writeExpiring(victim)
       await scenario.write(victim, 9)
-      await scenario.pass(60)
+      await scenario.writeTtlCases(victim)
+      await scenario.pass(30)
       await scenario.write(victim, 3)
       if (victim.isOff) return
       await scenario.settled(victim.restart({ keep: 'all' }), victim)
@@ -52,8 +54,9 @@ const LIVES: readonly Life[] = [
     async live(scenario) {
       await startAll(scenario)
       scenario.writeExpiring(scenario.leader)
-      await scenario.write(scenario.leader, 6)
-      await scenario.pass(60)
+      await scenario.write(scenario.leader, 5)
+      await scenario.writeTtlCases(scenario.leader)
+      await scenario.pass(120)
       await scenario.write(scenario.leader, 3)
     },
   },
@@ -79,7 +82,8 @@ const LIVES: readonly Life[] = [
       await scenario.pass(500)
       const other = scenario.machines.find((one) => one !== victim && one.node?.status().role === 'leader')
       scenario.writeExpiring(other)
-      await scenario.write(other, 12)
+      await scenario.writeTtlCases(other)
+      await scenario.write(other, 10)
       await scenario.pass(100)
       scenario.isolate(victim, true)
       await scenario.pass(1_500)
@@ -129,6 +133,7 @@ async function operationsOf(life: Life): Promise<number> {
   const { operations, installs, superseded } = victim
   // The victim has applied the expiry during the scenario, so the crashes cover its writes too.
   expect(scenario.expiringWrites).toBe(2)
+  expect(scenario.ttlResults).toBe(TTL_CASES.length)
   const timerKeys = await victim.timerKeys()
   expect(timerKeys).toContain('key1')
   expect(timerKeys).not.toContain('expiring1')
