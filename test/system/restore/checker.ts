@@ -12,12 +12,14 @@ import type { Preamble } from '../../../src/backup/format/preamble.ts'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
 import { clusterName } from '../../../src/backup/schedule/names.ts'
 import { verifyArchive } from '../../../src/cli/backup/verify-archive.ts'
+import { CoordinationTables } from '../../../src/kv/tables/coordination-tables.ts'
+import { expiryOf } from '../../../src/kv/tables/timer-rows.ts'
 import type { NodeListResult, RevisionAtTime } from '../../../src/node/facade.ts'
 import { planRestore, restoreArchive, type RecoveryTarget } from '../../../src/restore/from-archive.ts'
 import { systemClock } from '../../../src/system-clock.ts'
-import { contentOf } from '../../backup/schedule/test-source.ts'
+import { contentOf, openStates } from '../../backup/schedule/test-source.ts'
 import { CapturedResult } from '../../support/captured-result.ts'
-import type { Content } from './model.ts'
+import { TIMERS_MAX, type Content } from './model.ts'
 import type { World } from './world.ts'
 
 const READ = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs: 5_000 } as const
@@ -61,6 +63,18 @@ export class Checker {
     }
     const atMs = Math.max(0, state.atMs) + world.pick([0, 0, -1, 1, prng.between(-20_000, 20_000)])
     await this.#checkTime({ atMs, acceptsLoss }, mustSucceed ? oldest : undefined)
+  }
+
+  /** Restores to a revision that lies in the middle of a command. The schedulers must have archived every change. */
+  async checkExpiryBeforeWrite(): Promise<void> {
+    const world = this.#world
+    const revisions = world.model.expiriesBeforeWrites
+    expect(revisions).not.toEqual([])
+    const oldest = (await this.oldestBase())?.revision ?? Infinity
+    const covered = revisions.filter((revision) => revision >= oldest)
+    if (covered.length === 0) return
+    this.#count('expiry before a write')
+    await this.#checkRevision({ revision: world.pick(covered) }, !world.scenario.isLossy)
   }
 
   async #checkRevision(target: RecoveryTarget & { revision: number }, mustSucceed: boolean): Promise<void> {
@@ -154,6 +168,7 @@ export class Checker {
       this.#count(warnings.length === 0 ? 'exact' : 'warned', reached.revision)
       const content = await contentOf(dataDir)
       expect(content).toEqual(this.#world.model.atRevision(reached.revision).content)
+      await this.#checkTimers(dataDir, reached.revision)
       return { revision: reached.revision, content, warnings }
     } catch (error) {
       if (!(error instanceof ArchiveError)) throw error
@@ -164,6 +179,24 @@ export class Checker {
     } finally {
       await rm(directory, { recursive: true })
     }
+  }
+
+  /** The restored cluster continues at the cluster time of the restored point, with the same expiries. */
+  async #checkTimers(dataDir: string, revision: number): Promise<void> {
+    const { model } = this.#world
+    await this.#world.leader()
+    const samples = model.samplesAround(revision)
+    const { clusterTimeMs, timers } = await timersOf(dataDir)
+    expect(new Map(timers.map(({ key, number }) => [key, number]))).toEqual(model.atRevision(revision).timers)
+    if (timers.length === 0) return
+    expect(clusterTimeMs).toBeGreaterThanOrEqual(samples[0]!.clusterTimeMs)
+    expect(clusterTimeMs).toBeLessThanOrEqual(samples.at(-1)!.clusterTimeMs)
+    for (const { key, number, expiresAtMs } of timers)
+      expect(
+        samples.map(({ expiries }) => expiries.get(number)),
+        `the expiry of ${key}`,
+      ).toContain(expiresAtMs)
+    this.#count(timers.some(({ expiresAtMs }) => expiresAtMs <= clusterTimeMs) ? 'with overdue keys' : 'with timers')
   }
 
   #count(outcome: string, ...details: readonly number[]): void {
@@ -188,11 +221,28 @@ export class Checker {
     if (revision <= world.purgedRevision || revision > world.model.last.revision) return
     const captured = new CapturedResult<NodeListResult | QuorateError>()
     const request = { range: ALL_KEYS, limit: 1_000, reverse: false, countOnly: false, separator: undefined, revision }
-    node.unrestricted.list(request, READ, (outcome) => captured.answers.push(outcome))
+    // A read of the current state would omit the overdue keys.
+    node.unrestricted.list(request, { ...READ, isCurrent: false }, (outcome) => captured.answers.push(outcome))
     const page = await world.cluster.answer(captured)
     if (page instanceof QuorateError) return expect(page.code).toBe('COMPACTED')
     const entries = page.items.flatMap((item) => ('entry' in item ? [item.entry] : []))
     expect(Object.fromEntries(entries.map(({ key, value }) => [key, Buffer.from(value).toString()]))).toEqual(expected)
     this.#count('compared with a live read')
+  }
+}
+
+async function timersOf(dataDir: string) {
+  const { current } = await openStates(`${dataDir}/groups/0`)
+  try {
+    const { timerTotals } = new CoordinationTables(current.takeRows())
+    const numbers = (await current.timers.first(TIMERS_MAX)).map(({ number }) => number)
+    const timers = (await current.timers.read(numbers)).map((timer, at) => ({
+      key: timer!.key,
+      number: numbers[at]!,
+      expiresAtMs: expiryOf(timer!, timerTotals),
+    }))
+    return { clusterTimeMs: current.meta.clusterTimeMs, timers }
+  } finally {
+    await current.close()
   }
 }

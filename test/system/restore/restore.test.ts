@@ -15,7 +15,8 @@ vi.mock('node:zlib', async (original) => {
   }
 })
 
-const SEEDS = rotating(seedsOr(5))
+const SEED_COUNT = 5
+const SEEDS = rotating(seedsOr(SEED_COUNT))
 const print = (line: string): void => void stdout.write(`${line}\n`)
 
 const totals = new Map<string, number>()
@@ -25,6 +26,13 @@ test.each(SEEDS)('every restore is exact or says what is missing in seed %i', as
   const { hash, counts } = await runSeed(seed, env['TRACE'] === undefined ? undefined : print)
   hashes.set(seed, hash)
   for (const [outcome, count] of counts) totals.set(outcome, (totals.get(outcome) ?? 0) + count)
+})
+
+test('the default seeds together restore timers, overdue keys, and an expiry before a write', () => {
+  if (IS_SEED_GIVEN || hashes.size < SEED_COUNT) return
+  expect([...totals.keys()]).toEqual(
+    expect.arrayContaining(['with timers', 'with overdue keys', 'expiry before a write']),
+  )
 })
 
 test('a seed replays exactly', async () => {

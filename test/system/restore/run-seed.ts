@@ -74,6 +74,8 @@ export async function runSeed(seed: number, print?: (line: string) => void) {
     await world.pass(prng.below(3_000))
   }
 
+  world.note('backlog')
+  await workload.backlog()
   world.note('catch-up')
   await workload.send([workload.put()])
   await world.pass(CATCH_UP_MS)
@@ -87,6 +89,7 @@ export async function runSeed(seed: number, print?: (line: string) => void) {
   }
   if (!scenario.isLossy) await checker.checkRetention(first)
   for (let count = 0; count < FINAL_RESTORES; count++) await checker.checkRandomTarget(true)
+  await checker.checkExpiryBeforeWrite()
   expect([...world.cluster.failures.values(), ...world.errors]).toEqual([])
   return { hash: trace.hash, counts: checker.counts }
 }

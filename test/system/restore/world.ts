@@ -1,4 +1,5 @@
 // One run's cluster: real nodes and backup schedulers in simulated time, their bucket, and the model.
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
 import { BackupScheduler, type BackupSchedule, type BackupSource } from '../../../src/backup/schedule/scheduler.ts'
 import { assert } from '../../../src/lib/assert.ts'
@@ -51,9 +52,14 @@ export class World {
     const cluster = await MemoryCluster.started(scenario.size, {
       seed: prng.uint32(),
       logRetention: { retainBytes: 1e9, retainEntries: scenario.isLossy ? 30 : 1e9 },
-      settingsOf: () => ({ heartbeatMs: 1_000, electionTimeoutMs: 4_000 }),
+      settingsOf: () => ({
+        heartbeatMs: 1_000,
+        electionTimeoutMs: 4_000,
+        upgrade: { mode: 'auto', foundedVersion: CLUSTER_VERSION_MAX },
+      }),
     })
     const world = new World(scenario, cluster, prng, trace)
+    await world.until(() => cluster.node('n1').nodeInfo().clusterVersion === CLUSTER_VERSION_MAX)
     for (const name of world.names) world.#startScheduler(name)
     return world
   }
