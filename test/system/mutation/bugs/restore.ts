@@ -65,4 +65,26 @@ export const RESTORE_BUGS: readonly Bug[] = [
     suites: [CAMPAIGN],
     beyondSimulation,
   },
+  {
+    id: 'B5',
+    what: 'a restore to the expiry of an overdue key omits it, along with the write that caused it',
+    patches: [
+      restore('entry-prefix.ts', 'else if (next !== undefined) commands.push(...overdueKeysAt(revision, applied))', ''),
+    ],
+    suites: [CAMPAIGN],
+    beyondSimulation,
+  },
+  {
+    id: 'B6',
+    what: 'a restore gives every timer its full TTL again',
+    patches: [
+      {
+        file: 'src/kv/execution/entry-timers.ts',
+        find: 'if (clusterVersion < SINCE.overdueKeys) this.#totals',
+        replace: 'if (clusterVersion > 0) this.#totals',
+      },
+    ],
+    suites: [CAMPAIGN],
+    beyondSimulation,
+  },
 ]

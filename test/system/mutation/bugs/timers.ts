@@ -33,6 +33,43 @@ export const TIMER_BUGS: readonly Bug[] = [
     ...SIMULATION,
   },
   {
+    id: 'A40',
+    what: 'a write does not expire its overdue key first, so a counter continues',
+    patches: [
+      src(
+        'kv/execution/entry-execution.ts',
+        'if (rejected === undefined) expireOverdueKeys(command, this.#commands)',
+        '',
+      ),
+    ],
+    suites: ['test/system/crash-sweep/sweep.test.ts', 'test/system/simulation/seeds.test.ts'],
+    narrowedTo: 'a single node',
+  },
+  {
+    id: 'A41',
+    what: 'a touch revives an overdue key',
+    patches: [
+      src(
+        'kv/execution/key-commands.ts',
+        'stored === undefined || this.timers.isOverdue(stored) ? undefined : stored',
+        'stored',
+      ),
+    ],
+    ...SIMULATION,
+  },
+  {
+    id: 'R17',
+    what: 'a get returns an overdue key',
+    patches: [src('node/reads/reads.ts', 'expired.size === 0 ? result : { ...result, entry: undefined }', 'result')],
+    ...SIMULATION,
+  },
+  {
+    id: 'R18',
+    what: 'reads omit a key 50 ms before it expires',
+    patches: [src('node/reads/expiries.ts', 'entry.expiresAtMs <= throughMs', 'entry.expiresAtMs <= throughMs + 50')],
+    ...SIMULATION,
+  },
+  {
     id: 'S11',
     what: 'a snapshot omits the timers',
     patches: [src('storage/state-db/snapshots/snapshot-format.ts', "  [KEYSPACE.timers, 'rows'],\n", '')],
