@@ -316,14 +316,14 @@ export class Oracle {
       this.#world.violate(`${name} reads ${key} with the expiry ${expiresAtMs}, not ${[...allowed].join(' or ')}`)
   }
 
-  /** If the entry's lease is gone, the key's next lease counts. A key without one has the expiry 0. */
+  /** Once the key has left the entry's lease, its next lease counts too. A key without one has the expiry 0. */
   #expiriesOf({ key, lease, createRevision, modRevision }: KeyEntry, after: LogIndex): number[] {
     return this.#statesFrom(after)
       .filter(({ state }) => state.revision >= modRevision)
-      .map(({ state: { leases, live } }) => {
+      .flatMap(({ state: { leases, live } }) => {
         const latest = live.get(key)
         const next = latest?.createRevision === createRevision ? leases.get(latest.lease) : undefined
-        return (leases.get(lease) ?? next)?.expiresAtMs ?? 0
+        return [leases.get(lease) ?? next, next].map((found) => found?.expiresAtMs ?? 0)
       })
   }
 

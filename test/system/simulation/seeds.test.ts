@@ -55,6 +55,8 @@ describe('a cluster under faults keeps its guarantees', () => {
     expect(Object.keys(counts)).toEqual(expect.arrayContaining(OF_VERSION_10))
   })
 
+  it('seed 136 lists a key while it leaves a shared timer', async () => expectPassed(await runSeed(136)))
+
   it('seed 270105100 lets a waiter whose reads fail claim its turn', async () => expectPassed(await runSeed(270105100)))
 
   it('seed 270109129 upgrades the reachable members beyond a majority', async () =>
