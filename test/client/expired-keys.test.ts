@@ -1,4 +1,5 @@
 // A key whose TTL has passed is gone for every call of the client, although its deletion is late.
+/* oxlint-disable promise/valid-params -- the builder of transactions says `then` */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { KeyvQuorate } from '../../src/client/adapters/keyv.ts'
 import { op, when } from '../../src/client/index.ts'

@@ -41,6 +41,13 @@ async function stateOf(key) {
   return entry && { text: entry.text(), type: entry.contentType, version: entry.version, ttlMs: entry.ttlMs }
 }
 
+const rejection = (value, left) => ({
+  code: 'OUT_OF_BOUNDS',
+  outcome: 'not-applied',
+  retryable: false,
+  details: { key: 'n', value, ttlMs: left },
+})
+
 describe.each(WAYS)('through %s', (name, call) => {
   const TEXT = { text: '1', type: 'text/plain' }
 
@@ -83,12 +90,6 @@ describe.each(WAYS)('through %s', (name, call) => {
 
   it.each([8_000, 60_000])('a counter stays within its bounds, with the TTL %i ms from its creation', async (ttlMs) => {
     const add = (by, bounds = { min: 0, max: 10n }) => call('add')('n', by, { ...bounds, ttlMs })
-    const rejection = (value, left) => ({
-      code: 'OUT_OF_BOUNDS',
-      outcome: 'not-applied',
-      retryable: false,
-      details: { key: 'n', value, ttlMs: left },
-    })
     await expect(add(11)).rejects.toMatchObject(rejection(0n, undefined))
     await add(4)
     await cluster.advance('3s')
@@ -124,10 +125,11 @@ describe.each(WAYS)('through %s', (name, call) => {
   })
 })
 
+const roleOf = (...allow) => ({ grants: [{ prefix: 'k', allow }] })
+
 it('any account that may write a key controls its TTL, and no other', async () => {
   await using cluster = await testCluster()
   const { auth } = cluster.client({ token: (await cluster.client().auth.init()).token })
-  const roleOf = (...allow) => ({ grants: [{ prefix: 'k', allow }] })
   await auth.change({
     mode: 'enforce',
     roles: {

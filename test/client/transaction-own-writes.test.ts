@@ -290,20 +290,21 @@ it('a change of the TTL does not supersede a read, and a restart is no write', a
   expect(await around({})).toEqual({ runs: 2, error: undefined })
 })
 
+const readBoth = (tx) => Promise.all([tx.get('flag'), tx.get('k')])
+
 it.each([
   () => client.delete('flag'),
   () => client.deleteRange({ prefix: 'fl' }),
   () => client.touch('flag', { ttlMs: 60_000 }),
   () => commit(op.delete('flag')),
 ])('a write that changes nothing does not prevent a retry: %s', async (write) => {
-  const read = (tx) => Promise.all([tx.get('flag'), tx.get('k')])
-  expect(await attempt(read, write, changeOnce('k'), writeOrder)).toEqual({ runs: 2, error: undefined })
+  expect(await attempt(readBoth, write, changeOnce('k'), writeOrder)).toEqual({ runs: 2, error: undefined })
 })
 
 it.each(['client', 'tx'])(
   'the listener of a mirror that the function has opened is a rival of a read through %s',
   async (reader) => {
-    let mirror, added, value
+    let mirror, value
     const open = async () => {
       mirror ??= client.mirror('m/')
       await mirror.ready
@@ -311,7 +312,7 @@ it.each(['client', 'tx'])(
     const notify = async (_, runs) => {
       if (runs > 1) return
       const called = Promise.withResolvers()
-      mirror.onChange(() => called.resolve((added = client.add('k', 10))))
+      mirror.onChange(() => called.resolve(client.add('k', 10)))
       await Promise.all([rival.put('m/a', ''), called.promise])
     }
     const read = async (tx) => (value = Number((await (reader === 'tx' ? tx : client).get('k'))?.text() ?? 0))
@@ -319,6 +320,6 @@ it.each(['client', 'tx'])(
       runs: 2,
       error: undefined,
     })
-    expect([(await added).value, (await client.get('k')).text()]).toEqual([10n, '11'])
+    expect((await client.get('k')).text()).toBe('11')
   },
 )

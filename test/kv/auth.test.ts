@@ -112,6 +112,12 @@ describe('removing a lease with keys', () => {
   })
 })
 
+function beginAtVersion10(...changes) {
+  replica = new Replica()
+  replica.do({ op: 'raise-version', version: SINCE.keyTtls - 1 })
+  begin(...changes)
+}
+
 describe('the timer of a key', () => {
   const lease = timerId(1)
   const [renew, revoke] = [
@@ -119,12 +125,6 @@ describe('the timer of a key', () => {
     { op: 'lease-revoke', lease },
   ] as const
   const other: AuthChange = { kind: 'account', name: 'other', account: { roles: ['web'] } }
-
-  function beginAtVersion10(...changes) {
-    replica = new Replica()
-    replica.do({ op: 'raise-version', version: SINCE.keyTtls - 1 })
-    begin(...changes)
-  }
 
   test('can be renewed and passed on by any account that may write the key, but revoked only by its owner', () => {
     begin(other, enforce)

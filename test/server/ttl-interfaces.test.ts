@@ -181,12 +181,13 @@ describe('with overdue keys between others', () => {
   })
 })
 
+const sampleOf = (seconds) => ({ one: (name) => (name === 'quorate_ttl_overdue_seconds' ? seconds : 0) })
+
 it.each([
   [[0, 60], []],
   [[2, 61], ['expired keys are deleted 61 s late']],
   [[780, undefined], ['expired keys are deleted 780 s late']],
 ])('doctor judges deletions that are %o s late', (late, expected) => {
-  const sampleOf = (seconds) => ({ one: (name) => (name === 'quorate_ttl_overdue_seconds' ? seconds : 0) })
   const answering = late.map((seconds) => ({ samples: seconds === undefined ? undefined : sampleOf(seconds) }))
   expect(expiry({ answering }).map(({ what }) => what)).toEqual(expected)
 })

@@ -67,9 +67,9 @@ export function addExpiries(
         else if (timer !== undefined && entry.expiresAtMs <= throughMs) expired.add(entry)
       }
       if (changed.length === 0 || followsLeft === 0) return done(expired)
-      void followChanges(port, changed, expired, followsLeft - 1).then(done, (error: unknown) =>
-        done(error instanceof QuorateError ? error : stateUnreadable(error)),
-      )
+      const onError = (error: unknown): void => done(error instanceof QuorateError ? error : stateUnreadable(error))
+      // oxlint-disable-next-line promise/no-callback-in-promise -- the common case must call back synchronously
+      void followChanges(port, changed, expired, followsLeft - 1).then(done, onError)
     },
   )
 }

@@ -1,7 +1,8 @@
 // Computes the expected results with a second, simple state machine (test/kv/model.ts). Each committed entry is applied
 // to it when the first node applies that entry. The node's changes, and every response, read and watch event, must
 // match the model. A response must come from an entry that was applied during its call. That of a read-only transaction
-// may instead match any state that was current during its call. Reads omit the keys that have expired (expired-keys.ts).
+// may instead match any state that was current during its call. Reads omit the keys that have expired
+// (expired-keys.ts).
 import { encodeCommand, decodeEntry } from '../../../src/api/codec/command-codec.ts'
 import type { Command, TxnCommand } from '../../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../../src/api/command-results.ts'

@@ -1,6 +1,6 @@
 // A client that works with TTLs on both sides of the seed's threshold. It creates timers, and then renews, revokes,
-// shares, keeps, changes, overwrites, deletes and reads them. It also counts with bounds. It takes the ids of the timers
-// from the checker, so that it needs no read first, and prefers those that are overdue.
+// shares, keeps, changes, overwrites, deletes and reads them. It also counts with bounds. It takes the ids of the
+// timers from the checker, so that it needs no read first, and prefers those that are overdue.
 import {
   NO_CONDITION,
   type AddCommand,
