@@ -32,6 +32,9 @@ spec:
     - name: restore
       image: quorate:0.15.0
       command: [sleep, infinity]
+      env:
+        - name: QUORATE_BACKUP_KEY_FILE
+          value: /backup-key/backup-key
       securityContext:
         allowPrivilegeEscalation: false
         capabilities:
@@ -39,7 +42,15 @@ spec:
       volumeMounts:
         - name: data
           mountPath: /data
+        - name: backup-key
+          mountPath: /backup-key
+          readOnly: true
   volumes:
     - name: data
       persistentVolumeClaim:
         claimName: data-quorate-0
+    # Only an encrypted backup needs this Secret.
+    - name: backup-key
+      secret:
+        secretName: quorate-backup-key
+        optional: true

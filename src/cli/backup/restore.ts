@@ -3,6 +3,7 @@
 import { promises as fs } from 'node:fs'
 import { isLoopback } from '../../lib/loopback.ts'
 import { readKeyFiles } from '../../backup/schedule/open-archive.ts'
+import { keyFilesToRead } from './backup-keys.ts'
 import { systemClock } from '../../system-clock.ts'
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import { readAdminToken } from '../../server/config/admin-token.ts'
@@ -167,7 +168,7 @@ async function fromFile(
   file: string,
   options: RestoreOptions,
 ): Promise<RestoreResult> {
-  const keys = await readKeyFiles(options.keyFile)
+  const keys = await readKeyFiles(await keyFilesToRead(options))
   const next = await asSuccessorOf(destination, await verifyChecksums(io, file, keys), options)
   return await restoreBackup(next, await openBackup(io, 'restored', file, keys))
 }
