@@ -1,5 +1,6 @@
 // Tests what a stopping node adds to the archive, and when it must add nothing.
-import { expect, it } from 'vitest'
+import { once } from 'node:events'
+import { expect, it, vi } from 'vitest'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
 import { planRestore } from '../../../src/restore/from-archive.ts'
 import { Bucket } from '../../system/restore/bucket.ts'
@@ -32,9 +33,9 @@ async function bucketOf(history) {
 }
 
 /** Stops a node that never had the backup duty. Resolves with its warnings and its error. */
-async function stop(bucket, source) {
+async function stop(bucket, source, archive = new Archive(bucket.direct, undefined)) {
   source.hasDuty = false
-  const { scheduler, warnings } = new SchedulerHarness(source, new Archive(bucket.direct, undefined))
+  const { scheduler, warnings } = new SchedulerHarness(source, archive)
   await scheduler.close()
   await scheduler.finish(1_000).catch(({ message }) => warnings.push(`error: ${message}`))
   return warnings
@@ -51,18 +52,69 @@ it.each([
   expect(await planRestore(new Archive(bucket.direct, undefined), CLUSTER, {}, () => {})).toMatchObject({ lastIndex })
 })
 
-it.each([
-  ['another history: log entry 3 differs', 'ab c', () => sourceOf('abxy')],
-  ['cannot confirm', 'ab', () => sourceOf('axy', Date.UTC(2100))],
-  ['cannot confirm', 'ab c', async () => Object.assign(await sourceOf('abxy'), { compactedIndex: 3 })],
-  ['no longer reaches back', 'ab', async () => Object.assign(await sourceOf('abcd'), { compactedIndex: 3 })],
-  ['since the last purge', 'ab', async () => Object.assign(await sourceOf('abcd'), { lastPurgeIndex: () => 4 })],
-  ['no complete base backup', undefined, () => sourceOf('ab')],
-])('writes nothing, and reports: %s', async (reason, archived, open) => {
-  const bucket = archived === undefined ? new Bucket() : await bucketOf(archived)
+it('writes nothing to an archive with another history', async () => {
+  const bucket = await bucketOf('ab c')
   const names = [...bucket.objects.keys()]
-  expect(await stop(bucket, await open())).toEqual([expect.stringMatching(`^error.*${reason}`)])
+  expect(await stop(bucket, await sourceOf('abxy'))).toEqual([expect.stringMatching('^error.*log entry 3 differs')])
   expect([...bucket.objects.keys()]).toEqual(names)
+})
+
+const basesIn = async (bucket) =>
+  (await new Archive(bucket.direct, undefined).listBases(CLUSTER)).map(({ index }) => index)
+
+it.each([
+  ['an entry is too young to confirm', 'ab', () => sourceOf('axyz', Date.UTC(2100))],
+  [
+    'the entries to compare are compacted',
+    'ab c',
+    async () => Object.assign(await sourceOf('abxy'), { compactedIndex: 3 }),
+  ],
+  ['the missing entries are compacted', 'ab', async () => Object.assign(await sourceOf('abcd'), { compactedIndex: 3 })],
+  ['a key was purged', 'ab', async () => Object.assign(await sourceOf('abcd'), { lastPurgeIndex: () => 4 })],
+  ['there is none', undefined, () => sourceOf('abcd')],
+])('writes a base backup and no segment if %s', async (_, archived, open) => {
+  const bucket = archived === undefined ? new Bucket() : await bucketOf(archived)
+  const lastIndex = await lastIndexIn(bucket)
+  expect(await stop(bucket, await open())).toEqual([])
+  expect([(await basesIn(bucket)).at(-1), await lastIndexIn(bucket)]).toEqual([4, lastIndex])
+  expect(await planRestore(new Archive(bucket.direct, undefined), CLUSTER, {}, () => {})).toMatchObject({
+    lastIndex: 4,
+  })
+})
+
+it('writes no base backup because another node has archived more during the stop', async () => {
+  const [bucket, source] = [await bucketOf('ab c'), await sourceOf('abcd')]
+  const archive = new Archive(bucket.direct, undefined)
+  const manifest = archive.manifest.bind(archive)
+  archive.manifest = async (name) => {
+    archive.manifest = manifest
+    await stop(bucket, await sourceOf('abcdef'))
+    return manifest(name)
+  }
+  expect([await stop(bucket, source, archive), await basesIn(bucket), await lastIndexIn(bucket)]).toEqual([[], [2], 6])
+})
+
+it('gives up its base backup once another node has archived its entries', async () => {
+  const [bucket, source] = [await bucketOf('ab'), Object.assign(await sourceOf('abcd'), { compactedIndex: 3 })]
+  const archive = new Archive(bucket.direct, undefined)
+  const harness = new SchedulerHarness(source, archive)
+  await harness.scheduler.close()
+  archive.writeBase = async () => {
+    const aborted = once(harness.signal, 'abort')
+    await stop(bucket, await sourceOf('abcd'))
+    harness.clock.advance(600)
+    throw new Error(String(await aborted))
+  }
+  await harness.scheduler.finish(1_000)
+  expect([await basesIn(bucket), await lastIndexIn(bucket)]).toEqual([[2], 4])
+})
+
+it.each(['ab c d e f g', 'a b c d e f g'])('reads one segment of the archive %j', async (archived) => {
+  const bucket = await bucketOf(archived)
+  const archive = new Archive(bucket.direct, undefined)
+  const readLog = vi.spyOn(archive, 'readLog')
+  expect(await stop(bucket, await sourceOf('abcdefgh'), archive)).toEqual([])
+  expect([readLog.mock.calls.filter(([{ last }]) => last < 8).length, await lastIndexIn(bucket)]).toEqual([1, 8])
 })
 
 it('a store that never had a key needs no base backup', async () => {
@@ -98,7 +150,7 @@ it('the writer archives a burst before its interval has passed, but not a single
 it.each([
   [10_000, undefined],
   [2_000, expect.stringContaining('did not store them in time')],
-])('a slow destination may take longer than a silent one, up to %i ms in all', async (totalMs, failure) => {
+])('a slow destination may take %i ms in all', async (totalMs, failure) => {
   const [bucket, source] = [await bucketOf('ab'), withSmallSegments(await sourceOf('abcdefg'))]
   source.hasDuty = false
   const archive = new Archive(bucket.direct, undefined)
@@ -110,6 +162,6 @@ it.each([
     harness.signal.throwIfAborted()
     return writeLog(...segment)
   }
-  expect(await harness.scheduler.finish(1_000, totalMs).catch(({ message }) => message)).toEqual(failure)
+  expect(await harness.scheduler.finish(totalMs).catch(({ message }) => message)).toEqual(failure)
   expect([harness.warnings, await lastIndexIn(bucket)]).toEqual([[], failure === undefined ? 7 : 5])
 })

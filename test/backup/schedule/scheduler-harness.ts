@@ -31,6 +31,8 @@ export class SchedulerHarness {
       identity: () => source.identity(),
       claimBackupAssignment: () => source.claimBackupAssignment(),
       summarizeState: (timeoutMs: number) => source.summarizeState(timeoutMs),
+      summarizeOwnState: () => source.summarizeOwnState(),
+      copyOwnState: () => source.copyOwnState(),
       lastPurgeIndex: () => source.lastPurgeIndex(),
       hasHadKeys: () => source.hasHadKeys(),
       copyLog: (index: number): Promise<LogCopy | 'compacted' | undefined> => source.copyLog(index),

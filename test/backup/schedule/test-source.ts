@@ -154,6 +154,14 @@ export class TestSource implements BackupSource {
     return this.#copies.make(timeoutMs, this.clusterTimeMs)
   }
 
+  copyOwnState() {
+    return this.#copies.make(undefined, this.clusterTimeMs)
+  }
+
+  summarizeOwnState() {
+    return this.#copies.summarizeOwn()
+  }
+
   summarizeState(timeoutMs: number) {
     return this.#copies.summarize(timeoutMs)
   }

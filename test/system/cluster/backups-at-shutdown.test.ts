@@ -46,6 +46,21 @@ it.each(['together', 'one by one'])('three nodes that stop %s archive every writ
   for (const { output } of cluster.nodes) expect(output).not.toContain('could not add its last writes')
 })
 
+it('a node that stops before its first base backup, or after a purge, writes that backup', async () => {
+  const backups = temporaryDirectory()
+  const flags = ['--backup-to', backups, '--backup-log-every', '1h']
+  cluster = await RealCluster.create({ nodes: 1, flags })
+  const [node] = cluster.nodes
+  for (const keys of [1, 2, 3]) {
+    await node.start().ready()
+    await node.http('PUT', `/v1/kv/${keys}`, '')
+    if (keys === 2) expect((await run(['purge', '1', '--endpoints', node.url])).exitCode ?? 0).toBe(0)
+    await stop(node)
+    const target = ['--data-dir', join(temporaryDirectory(), 'n1'), '--name', 'n1', '--copy', '--json']
+    expect(JSON.parse((await run(['restore', backups, ...target])).stdout)).toMatchObject({ keys })
+  }
+})
+
 it('a destination that does not respond makes the stop fail, but does not prevent it', async () => {
   const mock = await MockS3.start()
   mock.encryption = 'AES256'
