@@ -34,3 +34,10 @@ export function bucketEndpointOf(bucket: string, endpoint: string): string {
   const isOfBucket = parsed.hostname.startsWith(`${bucket.toLowerCase()}.`) || url.endsWith(`/${bucket}`)
   return isOfBucket ? url : `${url}/${bucket}`
 }
+
+/** A service at `backup.example.com` with the bucket `backup` cannot be told from the URL of that bucket. */
+export function endpointAdvice(bucket: string, endpoint: string): string | undefined {
+  const url = bucketEndpointOf(bucket, endpoint)
+  if (url.endsWith(`/${bucket}`)) return undefined
+  return `the endpoint was taken for the bucket's own URL. If it is that of the service, use --backup-endpoint ${url}/${bucket}`
+}

@@ -2,8 +2,7 @@
 //
 // Access keys and token files are read here, because the manual promises more than the SDK does: the variables take
 // precedence over AWS_PROFILE, the credentials file is read for every request, and files may be UTF-16.
-import { homedir } from 'node:os'
-import { join } from 'node:path'
+// The SDK marks this function as internal, so package.json names an exact version.
 import { createCredentialRefreshProvider } from '@aws-sdk/core/client'
 import { defaultProvider } from '@aws-sdk/credential-provider-node'
 import { fromWebToken } from '@aws-sdk/credential-provider-web-identity'
@@ -14,6 +13,7 @@ import { readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { credentialsError } from './s3-errors.ts'
 import type { CheckedHttpHandler } from './s3-http.ts'
+import { credentialsPath, sectionOf, variable } from './s3-profile.ts'
 
 interface CredentialOptions {
   /** The bucket's region. */
@@ -21,10 +21,6 @@ interface CredentialOptions {
   readonly requestHandler: CheckedHttpHandler
   readonly onNotice: ((message: string) => void) | undefined
 }
-
-/** Returns the first of these environment variables that is not empty. */
-export const variable = (...names: string[]): string | undefined =>
-  names.map((name) => process.env[name]?.trim()).find(Boolean)
 
 /** A container's agent may have to ask STS first, for which the SDK's default of one second is too short. */
 const AGENT_TIMEOUT_MS = 5_000
@@ -49,20 +45,11 @@ function keysOf(valueOf: (name: string) => string | undefined): AwsCredentialIde
 
 /** The file has `[profile]` sections with lines such as `aws_access_key_id = …`. */
 async function keysInFile(): Promise<AwsCredentialIdentity | undefined> {
-  const path = variable('AWS_SHARED_CREDENTIALS_FILE') ?? join(homedir(), '.aws', 'credentials')
-  const bytes = await readSecretFile(path).catch((error: NodeJS.ErrnoException) =>
+  const bytes = await readSecretFile(credentialsPath()).catch((error: NodeJS.ErrnoException) =>
     // Under systemd, a node may have no access to its home directory.
     error.code === 'ENOENT' || !variable('AWS_SHARED_CREDENTIALS_FILE') ? Buffer.of() : unreadable(error),
   )
-  const text = decodeFileText(bytes, { fatal: false })
-  const profile = variable('AWS_PROFILE') ?? 'default'
-  const values = new Map<string, string>()
-  let section: string | undefined
-  for (const line of text.split('\n')) {
-    section = /^\s*\[\s*(?:profile\s+)?(.*?)\s*\]/.exec(line)?.[1] ?? section
-    const [, name, value] = /^\s*(\w+)\s*=\s*(\S*)/.exec(line) ?? []
-    if (section === profile && name !== undefined && value !== undefined) values.set(name.toUpperCase(), value)
-  }
+  const values = sectionOf(bytes)
   return keysOf((name) => values.get(name))
 }
 

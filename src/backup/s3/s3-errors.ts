@@ -18,23 +18,31 @@ export class NotS3Error extends Error {
   }
 }
 
+/** Statuses from 520 come from proxies. */
+export const isTransient = ({ name, $metadata: { httpStatusCode: status = 0 } = {} }: SdkError): boolean =>
+  name === 'OperationAborted' || status === 408 || status === 429 || (status >= 500 && status !== 501)
+
 /** A failed request. */
 export class S3Error extends ArchiveError {
   override readonly isCold: boolean
   /** Whether the service has rejected the request for a reason that a retry does not change. */
   readonly isRejection: boolean
 
-  /** @param request Completes "cannot …", as in "read a in s3://backups". */
-  constructor(request: string, error: SdkError) {
+  /**
+   * @param request Completes "cannot …", as in "read a in s3://backups".
+   * @param endpointAdvice Applies to the responses that a wrong URL of the bucket can cause.
+   */
+  constructor(request: string, error: SdkError, endpointAdvice?: string) {
     const status = error.$metadata?.httpStatusCode
     const isMissing = status === 404 && error.name !== 'NoSuchBucket' && !(error instanceof NotS3Error)
     const name = status === undefined || error instanceof NotS3Error ? error.code : error.name
     const reason = new Set([status && `status ${status}`, name, error.message.split('\n')[0]].filter(Boolean))
-    const advice = isMissing ? undefined : adviceFor(error)
-    const message = `cannot ${request} (${[...reason].join(', ')})${advice === undefined ? '' : `; ${advice}`}`
+    const mayBeMisaddressed = /^(?:NotS3Error|NoSuchBucket|InvalidBucketName|AccessDenied)$/.test(error.name)
+    const advice = isMissing ? '' : [adviceFor(error), mayBeMisaddressed && endpointAdvice].filter(Boolean).join('; ')
+    const message = `cannot ${request} (${[...reason].join(', ')})${advice && `; ${advice}`}`
     super(isMissing ? 'MISSING_OBJECT' : 'PLACE_FAILED', message)
     this.isCold = error.name === 'InvalidObjectState'
-    this.isRejection = status !== undefined && status >= 400 && status < 500 && status !== 408 && status !== 429
+    this.isRejection = status !== undefined && status >= 400 && status < 500 && !isTransient(error)
   }
 }
 

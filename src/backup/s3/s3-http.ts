@@ -2,13 +2,23 @@
 // retries an interrupted download, and never parses the page of a proxy.
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
+import { ConfiguredRetryStrategy } from '@smithy/core/retry'
 import { NodeHttpHandler } from '@smithy/node-http-handler'
+import type { RetryErrorInfo, StandardRetryToken } from '@smithy/types'
 import { withoutToken } from '../../lib/secrets.ts'
-import { NotS3Error } from './s3-errors.ts'
+import { isTransient, NotS3Error } from './s3-errors.ts'
 
 const TIMEOUT_MS = 60_000
 /** No backup object and no response of an S3 service starts like this. */
 const WEB_PAGE = /^\s*<(?:!doctype html|!--|html|head|body)/i
+
+/** Also retries the temporary failures that the SDK takes for permanent ones. */
+export class TransientRetries extends ConfiguredRetryStrategy {
+  override refreshRetryTokenForRetry(token: StandardRetryToken, info: RetryErrorInfo): Promise<StandardRetryToken> {
+    const isRetried = info.error !== undefined && isTransient(info.error)
+    return super.refreshRetryTokenForRetry(token, isRetried ? { ...info, errorType: 'TRANSIENT' } : info)
+  }
+}
 
 export class CheckedHttpHandler extends NodeHttpHandler {
   readonly #signal: AbortSignal | undefined

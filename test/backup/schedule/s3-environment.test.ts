@@ -2,8 +2,9 @@
 // read.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { S3Backend } from '../../../src/backup/s3/s3-backend.ts'
+import { profileLocation } from '../../../src/backup/s3/s3-profile.ts'
 import { stubAwsEnvironment } from './aws-environment.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
 import { temporaryDirectory } from './test-source.ts'
@@ -99,4 +100,25 @@ test('runs the credential_process of a profile', async () => {
   const { mock, open } = await environment({ AWS_CONFIG_FILE: config, AWS_PROFILE: 'backup' })
   await open().put('a', CONTENT)
   expect(mock.objects.size).toBe(1)
+})
+
+test.each([
+  (url) => `endpoint_url = ${url}`,
+  (url) => `dynamodb =\n  endpoint_url = http://127.0.0.1:1\ns3 =\n  endpoint_url = ${url}\noutput = json`,
+  (url) => `endpoint_url = http://127.0.0.1:1\nservices = own\n[services own]\ns3 =\n  endpoint_url = ${url}`,
+])("a profile's region and endpoint are used with its keys, and with no others: %s", async (linesOf) => {
+  const config = join(temporaryDirectory(), 'config')
+  const unset = { AWS_DEFAULT_REGION: undefined, AWS_ENDPOINT_URL: undefined }
+  const { mock, file, open } = await environment({ ...unset, AWS_CONFIG_FILE: config, AWS_PROFILE: 'backup' })
+  writeFileSync(config, `[default]\nregion = other\n[profile backup]\nregion = ${REGION}\n${linesOf(mock.endpoint)}\n`)
+  expect(profileLocation()).toEqual({})
+  writeFileSync(file, section('backup', sessionToken))
+  // Otherwise the request would leave this machine.
+  expect(profileLocation()).toEqual({ region: REGION, endpoint: mock.endpoint })
+  await open().put('a', CONTENT)
+  expect(mock.objects.size).toBe(1)
+  vi.stubEnv('AWS_IGNORE_CONFIGURED_ENDPOINT_URLS', 'TRUE')
+  expect(profileLocation()).toEqual({ region: REGION, endpoint: undefined })
+  for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'other')
+  expect(profileLocation()).toEqual({})
 })
