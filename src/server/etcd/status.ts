@@ -109,7 +109,6 @@ const BY_CODE: Partial<Record<ErrorCode, (limit?: LimitName) => GrpcError>> = {
   BAD_PARAMETER: ETCD.futureRevision,
   NO_LEADER: ETCD.noLeader,
   // An etcd member that is behind lets requests time out.
-  NOT_READY: ETCD.timedOut,
   TOO_STALE: ETCD.timedOut,
   TIMEOUT: ETCD.timedOut,
   LEADERSHIP_LOST: ETCD.leaderFailed,
@@ -127,6 +126,7 @@ const CODES_WITH_OWN_MESSAGE: Partial<Record<ErrorCode, number>> = {
   CONFLICT: CODE.failedPrecondition,
   WOULD_LOSE_QUORUM: CODE.failedPrecondition,
   NOT_CAUGHT_UP: CODE.failedPrecondition,
+  NOT_READY: CODE.unavailable,
   CHANGE_IN_PROGRESS: CODE.unavailable,
   STATES_DIFFER: CODE.unavailable,
   INTERNAL: CODE.internal,

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { ENDPOINTS } from '../../../src/server/http/routes.ts'
 import { run } from '../../cli/data-harness.ts'
+import { Client as EtcdClient } from '../../server/etcd/harness.ts'
 import { RealCluster, until } from '../../support/real-cluster.ts'
 import { call, callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
 
@@ -77,6 +78,10 @@ test('the first restarted node is not ready, and gives strangers nothing', async
   const rejection = await call('POST', `${n1.url}/v1/auth/init`)
   expect(rejection.json).toMatchObject({ code: 'NOT_READY', outcome: 'not-applied' })
   expect(rejection.json.detail).toMatch(BOTH_WAYS)
+  const etcd = new EtcdClient(n1.url)
+  onTestFinished(() => etcd.close())
+  const unavailable = { code: 14, message: expect.stringMatching(BOTH_WAYS) }
+  await expect(etcd.call('KV/Range', { key: Buffer.from('password') })).rejects.toMatchObject(unavailable)
 })
 
 test('it keeps replicating, so the cluster survives the loss of another node', async () => {
