@@ -1,7 +1,8 @@
-// Packs `quorate` and `quorate-client`, and prints the paths of the two tarballs. Needs an up-to-date dist/.
+// Packs the server package, `quorate` and `quorate-client`, and prints the paths of the tarballs. Needs an up-to-date
+// dist/. Only the server package (server-package.mjs) needs a registry, or npm's cache.
 // `quorate-client` is assembled in a temporary directory from the same sources. It has no dependencies.
 //
-//   npm run pack:all [-- [DIRECTORY] [--scope @SCOPE]]
+//   npm run pack:all [-- [DIRECTORY] [--scope @SCOPE] [--no-server]]
 import { execSync } from 'node:child_process'
 import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
@@ -9,8 +10,13 @@ import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { bundleCommonJs, bundleModules, CLIENT_ENTRY_POINTS, manifest } from './common.mjs'
+import { addLockedDependencies } from './server-package.mjs'
 
-const { values, positionals } = parseArgs({ options: { scope: { type: 'string' } }, allowPositionals: true })
+const { values, positionals } = parseArgs({
+  options: { scope: { type: 'string' }, server: { type: 'boolean', default: true } },
+  allowPositionals: true,
+  allowNegative: true,
+})
 const scope = values.scope?.replace(/^@/, '') ?? ''
 if (!/^(?:[a-z0-9][a-z0-9._-]*)?$/.test(scope)) {
   console.error(`--scope must be an npm scope such as @acme, not ${values.scope}`)
@@ -70,18 +76,28 @@ mkdirSync(destination, { recursive: true })
 const staging = mkdtempSync(join(tmpdir(), 'quorate-packages-'))
 try {
   const [server, client] = [scope === '' ? '.' : join(staging, 'server'), join(staging, 'client')]
-  if (scope !== '') assembleScopedServer(server)
+  if (values.server) console.log(packWithDependencies(join(staging, 'bundled')))
+  if (scope !== '') assembleServer(server, name)
   await assembleClient(client)
   for (const directory of [server, client]) console.log(join(destination, pack(directory).filename))
 } finally {
   rmSync(staging, { recursive: true, force: true })
 }
 
-function assembleScopedServer(directory) {
+/** Inside, it is named `quorate`, so that it replaces that package in an existing installation. */
+function packWithDependencies(directory) {
+  assembleServer(directory, manifest.name)
+  addLockedDependencies(directory, staging)
+  const file = join(destination, `quorate-server-${manifest.version}.tgz`)
+  copyFileSync(join(staging, pack(directory, '', staging).filename), file)
+  return file
+}
+
+function assembleServer(directory, packageName) {
   for (const { path } of pack('.', '--dry-run').files) cpSync(path, join(directory, path))
   // The scripts need the sources, which the package omits.
-  const scoped = { ...manifest, name, scripts: undefined }
-  writeFileSync(join(directory, 'package.json'), `${JSON.stringify(scoped, undefined, 2)}\n`)
+  const own = { ...manifest, name: packageName, scripts: undefined }
+  writeFileSync(join(directory, 'package.json'), `${JSON.stringify(own, undefined, 2)}\n`)
 }
 
 async function assembleClient(directory) {
@@ -118,9 +134,14 @@ function declarationOf(path) {
   return path.replace(/\.[jt]s$/, '.d.ts')
 }
 
-function pack(directory, flags = '') {
+function pack(directory, flags = '', to = destination) {
   // On Windows, only a shell can run npm. The path is in the environment, where it needs no quoting.
-  const env = { ...process.env, npm_config_pack_destination: destination }
-  const output = execSync(`npm pack --ignore-scripts --json ${flags}`, { cwd: directory, env, encoding: 'utf8' })
+  const env = { ...process.env, npm_config_pack_destination: to }
+  const output = execSync(`npm pack --ignore-scripts --json ${flags}`, {
+    cwd: directory,
+    env,
+    encoding: 'utf8',
+    maxBuffer: Infinity,
+  })
   return Object.values(JSON.parse(output))[0]
 }

@@ -1,4 +1,4 @@
-// Packs the two packages, and installs them into projects as users do.
+// Packs the packages, and installs them into projects as users do.
 import { execFile } from 'node:child_process'
 import { copyFile, cp } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,12 +10,12 @@ const run = promisify(execFile)
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
 /** Writes the tarballs to a directory, and returns their paths. .ci/run has packed them already. */
-export async function pack(directory: string): Promise<{ server: string; client: string }> {
+export async function pack(directory: string): Promise<{ server: string; client: string; bundled: string }> {
   const ci = process.env['QUORATE_CI']
   if (ci === undefined) await run(process.execPath, ['scripts/build/packages.mjs', directory], { cwd: ROOT })
   else await cp(join(ci, 'packages'), directory, { recursive: true })
   const pathOf = (name: string): string => join(directory, `${name}-${VERSION}.tgz`)
-  return { server: pathOf('quorate'), client: pathOf('quorate-client') }
+  return { server: pathOf('quorate'), client: pathOf('quorate-client'), bundled: pathOf('quorate-server') }
 }
 
 /** Dependencies have the versions in package-lock.json, and come from npm's cache if possible. */
