@@ -161,8 +161,8 @@ groups:
           action: The leader logs which member differs. It is repaired automatically if a majority agrees; see docs/operations/disaster-recovery.md.
 
       - alert: QuorateCertificateExpires
-        # Less than 14 days and less than a sixth of the lifetime remain.
-        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400 unless quorate_tls_certificate_expiry_timestamp_seconds - time() >= quorate_tls_certificate_lifetime_seconds / 6
+        # Less than 30 days and less than a sixth of the lifetime remain.
+        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400 unless quorate_tls_certificate_expiry_timestamp_seconds - time() >= quorate_tls_certificate_lifetime_seconds / 6
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -70,4 +70,4 @@ function sumOfTerms(input: string): number | undefined {
  * How long before its expiry a certificate or a token needs attention. Tools renew one when a third of its lifetime
  * remains, so a renewal is overdue at a sixth.
  */
-export const expiryNoticeMs = (lifetimeMs: number): number => Math.min(14 * DAY_MS, lifetimeMs / 6)
+export const expiryNoticeMs = (lifetimeMs: number, daysMax = 14): number => Math.min(daysMax * DAY_MS, lifetimeMs / 6)

@@ -13,9 +13,12 @@ export const validityOf = ({ validFrom, validTo }: X509Certificate): Validity =>
   expiresAtMs: Date.parse(validTo),
 })
 
+/** Renewing by hand means a visit to every machine. */
+const NOTICE_DAYS = 30
+
 /** Also true after the expiry. The alert QuorateCertificateExpires applies the same rule. */
 export const expiresSoon = ({ startsAtMs, expiresAtMs }: Validity, nowMs: number): boolean =>
-  expiresAtMs - nowMs < expiryNoticeMs(expiresAtMs - startsAtMs)
+  expiresAtMs - nowMs < expiryNoticeMs(expiresAtMs - startsAtMs, NOTICE_DAYS)
 
 /** Describes why the certificate is not valid at this time, as the predicate of a sentence. */
 export function validityProblem(certificate: X509Certificate, nowMs: number): string | undefined {

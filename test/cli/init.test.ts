@@ -2,10 +2,11 @@
 import { execFileSync } from 'node:child_process'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { DAY_MS } from '../../src/lib/duration.ts'
 import { IS_WINDOWS } from '../../src/platform/os.ts'
+import { shellQuote } from '../../src/platform/shell.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 import { directoryWith } from '../mapreduce/temp-directory.ts'
@@ -77,6 +78,36 @@ describe('the first run', () => {
     expect(certificate.checkPrivateKey(createPrivateKey(read('n1/node.key')))).toBe(true)
   })
 
+  it.each([
+    ['203.0.113.10', '[::]'],
+    ['172.32.0.1', '[::]'],
+    ['[2001:db8::1]', '[::]'],
+    ['172.31.0.1', '172.31.0.1'],
+    ['192.168.1.1', '192.168.1.1'],
+    ['100.64.0.1', '100.64.0.1'],
+    ['127.0.0.2', '127.0.0.2'],
+  ])('a node at %s listens on %s', async (host, listened) => {
+    await init(`n1=${host}`)
+    const advertised = {
+      advertise: `https://${host}:7700`,
+      ...(host !== listened && { 'peer-advertise': `${host}:7701` }),
+    }
+    expect(settingsOf('n1')).toMatchObject({
+      listen: `${listened}:7700`,
+      'peer-listen': `${listened}:7701`,
+      ...advertised,
+    })
+  })
+
+  it.each([
+    ['/mnt/nas/quorate', 'After=mnt.mount mnt-nas.mount mnt-nas-quorate.mount'],
+    ['/.a/b-c é/', String.raw`After=\x2ea.mount \x2ea-b\x2dc\x20\xc3\xa9.mount`],
+    ['s3://acme/quorate', ''],
+  ])('orders the unit after the mounts of %s', async (place, order) => {
+    await init(...THREE, '--backup-to', place)
+    expect(read('n1/install.sh')).toContain(`\norder=${shellQuote(order)}\n`)
+  })
+
   it('gives no machine the key of the CA or of another machine', async () => {
     await init(...THREE)
     const holders = (name) =>
@@ -93,6 +124,7 @@ describe('the first run', () => {
     expect(valueOf(read('quorate.env'), 'QUORATE_CA_FILE')).toBe(at('ca.pem'))
     expect(valueOf(read('n1/install.sh').split('fail()')[0], 'backups')).toBe(backups)
     expect(settingsOf('n1')['backup-to']).toBe(backups)
+    expect(valueOf(read('quorate.env'), 'QUORATE_BACKUP_KEY_FILE')).toBe(at('backup.key'))
     expect(read('n1/backups.conf')).toBe('[Service]\nReadWritePaths="-/srv/a b\'\\"$(echo x)`echo y`$&%%h\\\\"\n')
   })
 
@@ -127,6 +159,12 @@ describe('the first run', () => {
     [[...THREE, '--backup-to', 's3://'], 'bucket name'],
     [[...THREE, '--backup-to', 's3://acme', '--backup-endpoint', 'minio'], 'must be a URL'],
     [[...THREE, '--backup-region', 'eu-west-1'], 'need --backup-to s3://'],
+    [[...THREE, '--backup-to', 's3://acme/$PREFIX'], 'would not start'],
+    [[...THREE, '--names', 'a.example,b.example:443'], 'without a port'],
+    [[...THREE, '--names', 'https://a.example'], 'without a port'],
+    [[...THREE, '--lifetime', '1h'], 'from 1d to 1825d'],
+    [[...THREE, '--lifetime', '1826d'], 'from 1d to 1825d'],
+    [Array.from({ length: 33 }, (_, nth) => `n${nth}=10.0.1.${nth}`), 'at most 32 members'],
   ])('rejects %j', expectRejected)
 
   it('rejects a directory with other files', async () => {
@@ -168,6 +206,7 @@ describe('a later run', () => {
       expect(settingsOf('n4')).toMatchObject({ join: INITIAL.replaceAll(/n\d=/g, ''), 'backup-to': '/mnt/nas/quorate' })
       expect(settingsOf('n4')).not.toHaveProperty('initial-cluster')
       expect(read('n4/peer-secret')).toBe(before['peer-secret'])
+      expect([existsSync(at('n4/admin.token')), settingsOf('n4')['admin-token-file']]).toEqual([false, undefined])
     },
   )
 
@@ -175,6 +214,7 @@ describe('a later run', () => {
     for (let count = 0; count < 2; count++) await init('--join', 'n3=10.0.0.9', '--zones', 'c', '--remove', 'n2')
     expect(settingsOf('n3')).toMatchObject({ listen: '10.0.0.9:7700', join: '10.0.0.1:7701' })
     expect(settingsOf('n1')['initial-cluster']).toBe(INITIAL)
+    expect(['n1', 'n3'].map((name) => existsSync(at(`${name}/admin.token`)))).toEqual([true, false])
     expect(read('quorate.env')).toContain('=https://10.0.0.1:7700,https://10.0.0.9:7700\n')
   })
 
@@ -193,6 +233,58 @@ describe('a later run', () => {
     await expectRejected(THREE, name)
     rmSync(at(name))
     await expectRejected(THREE, name)
+  })
+
+  it.each(['peer-secret', 'admin.token', 'backup.key'])('rejects a %s that a node would reject', async (name) => {
+    writeFileSync(at(name), name === 'peer-secret' ? '${PEER_SECRET}' : 'short')
+    await expectRejected([], 'would not start')
+  })
+
+  it('gives the files of a fresh run after each change of the options', async () => {
+    const comparable = () =>
+      Object.entries(snapshot()).flatMap(([name, text]) => {
+        if (!name.endsWith('node.pem'))
+          return /(?:\.key|\.pem|\.token|secret)$/.test(name)
+            ? [name]
+            : [name, text.replaceAll(basename(dirname(directory)), '')]
+        const { subjectAltName, validTo } = new X509Certificate(text)
+        return [name, subjectAltName, Math.round((Date.parse(validTo) - Date.now()) / DAY_MS)]
+      })
+    const [changed, options] = [directory, { '--backup-to': ['/mnt/nas/quorate'] }]
+    for (const [flag, ...words] of [
+      ['--names', 'lb.example,fd00::9'],
+      ['--backup-to', 's3://acme/a', '--backup-region', 'eu-west-1', '--backup-endpoint', 'https://s3.example'],
+      ['--lifetime', '90d'],
+      ['--backup-to', 's3://acme/b', '--backup-region', 'dc_1'],
+      ['--names', 'other.example'],
+      ['--backup-to', '/srv/backups'],
+      ['--lifetime', '730d'],
+      ['--names', ''],
+    ]) {
+      options[flag] = words
+      directory = changed
+      await init(flag, ...words)
+      const files = comparable()
+      expect(String(files).includes('DNS:lb.example, IP Address:FD00:0:0:0:0:0:0:9')).toBe(
+        String(options['--names']).startsWith('lb'),
+      )
+      expect(files).toContain(Number.parseInt(options['--lifetime'] ?? 365, 10))
+      directory = join(directoryWith(), basename(changed))
+      await init(...THREE, '--zones', 'a,b,c', ...Object.entries(options).flat(2))
+      expect(files).toEqual(comparable())
+    }
+  })
+
+  it.each([
+    ['is not valid yet', { from: new Date(Date.now() + DAY_MS), to: new Date(Date.now() + 3_000 * DAY_MS) }, []],
+    ['would expire before a long certificate', { to: new Date(Date.now() + 700 * DAY_MS) }, ['--lifetime', '730d']],
+  ])('renews a CA that %s', async (_, validity, args) => {
+    writeFileSync(
+      at('ca.pem'),
+      (await CertificateAuthority.create('Quorate CA', { key: read('ca.key'), ...validity })).cert,
+    )
+    expect((await init(...args)).stderr).toContain('the CA was renewed')
+    expect((await init()).stderr).toBe('')
   })
 
   it('names a damaged key of a machine', async () => {

@@ -132,9 +132,9 @@ it('no message repeats a part of a key, however it is mangled and wherever it is
 
 const isNear = (days, left) => expiresSoon({ startsAtMs: 0, expiresAtMs: days * DAY_MS }, (days - left) * DAY_MS)
 
-it('an expiry is near in the last sixth of the lifetime, and at most 14 days ahead', () => {
-  expect([isNear(6, 1.01), isNear(365, 14.01)]).toEqual([false, false])
-  expect([isNear(6, 0.99), isNear(365, 13.99), isNear(6, -1)]).toEqual([true, true, true])
+it('an expiry is near in the last sixth of the lifetime, and at most 30 days ahead', () => {
+  expect([isNear(6, 1.01), isNear(365, 30.01)]).toEqual([false, false])
+  expect([isNear(6, 0.99), isNear(365, 29.99), isNear(6, -1)]).toEqual([true, true, true])
 })
 
 const current = (...bundle) =>

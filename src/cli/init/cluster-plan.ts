@@ -1,11 +1,20 @@
 // The description of a cluster that `quorate init` keeps between runs, and how its arguments change it.
+import { isIPv6 } from 'node:net'
 import { parseBucketUrl } from '../../backup/s3/s3-address.ts'
+import { DAY_MS } from '../../lib/duration.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { isLoopback } from '../../lib/loopback.ts'
 import { isMemberName, MEMBER_NAME_FORM } from '../../lib/identifiers.ts'
 import { withoutSecrets } from '../../lib/secrets.ts'
 import { isBucket } from '../../lib/url.ts'
-import { formatAddress, parseAddress, parseBaseUrl, type Address } from '../../server/config/addresses.ts'
+import { MEMBERS_MAX } from '../../node/members/admission.ts'
+import {
+  formatAddress,
+  parseAddress,
+  parseBaseUrl,
+  parseInitialCluster,
+  type Address,
+} from '../../server/config/addresses.ts'
 import { usageError } from '../shared/output.ts'
 
 export const PLAN_FILE = 'cluster.json'
@@ -23,15 +32,22 @@ export interface BackupFlags {
   readonly backupEndpoint?: string | undefined
 }
 
-export interface ClusterPlan extends BackupFlags {
+interface CertificateFlags {
+  /** The further host names and addresses in every certificate. */
+  readonly names?: readonly string[] | undefined
+  /** In milliseconds. */
+  readonly lifetime?: number | undefined
+}
+
+export interface ClusterPlan extends BackupFlags, CertificateFlags {
   /** It never changes, because the cluster id is derived from it. */
   readonly initialCluster: string
   readonly machines: readonly PlannedMachine[]
   /** The latest --remove, which may be repeated. */
-  readonly removed?: string
+  readonly removed?: string | undefined
 }
 
-export interface InitOptions extends BackupFlags {
+export interface InitOptions extends BackupFlags, CertificateFlags {
   readonly zones?: readonly string[]
   readonly join?: true
   readonly remove?: string
@@ -42,7 +58,7 @@ export const urlOf = (machine: Address): string => `https://${formatAddress(mach
 export const peerOf = ({ host, port }: Address): string => formatAddress({ host, port: port + 1 })
 
 export function nextPlan(old: ClusterPlan | undefined, words: readonly string[], options: InitOptions): ClusterPlan {
-  const { zones, remove, backupTo, backupRegion, backupEndpoint } = options
+  const { zones, remove } = options
   if (zones !== undefined && zones.length !== words.length)
     throw usageError(`--zones needs one zone for each machine in the command: ${words.length}, not ${zones.length}`)
   if (options.join && words.length === 0) throw usageError('--join needs a machine, such as n4=10.0.0.4')
@@ -60,17 +76,33 @@ export function nextPlan(old: ClusterPlan | undefined, words: readonly string[],
     )
   if (old !== undefined && kept.length === 0) throw usageError('at least one of the existing machines must remain')
   const joining = (machine: PlannedMachine): PlannedMachine => ({ ...machine, join: kept.map(peerOf).join(',') })
+  checkBackups(options)
+  const { backupTo, backupRegion, backupEndpoint } = options.backupTo === undefined ? (old ?? options) : options
+  const names = options.names?.map(parseName) ?? old?.names
   const plan = {
-    initialCluster: added.map((machine) => `${machine.name}=${peerOf(machine)}`).join(','),
-    ...old,
-    ...(remove !== undefined && { removed: remove }),
-    ...(backupTo !== undefined && { backupTo, backupRegion, backupEndpoint }),
+    initialCluster: old?.initialCluster ?? added.map((machine) => `${machine.name}=${peerOf(machine)}`).join(','),
+    removed: remove ?? old?.removed,
+    backupTo,
+    backupRegion,
+    backupEndpoint,
+    names: names?.length === 0 ? undefined : names,
+    lifetime: options.lifetime ?? old?.lifetime,
     machines: old === undefined ? added : [...kept, ...added.map(joining)],
   }
-  checkMachines(plan.machines)
-  checkBackups(options)
+  checkPlan(plan)
   return plan
 }
+
+export function checkPlan(plan: ClusterPlan): void {
+  checkMachines(plan.machines)
+  parseInitialCluster(plan.initialCluster)
+  checkBackups(plan)
+  plan.names?.forEach(parseName)
+  if (!(lifetimeOf(plan) >= DAY_MS && lifetimeOf(plan) <= 5 * 365 * DAY_MS))
+    throw usageError('--lifetime must be from 1d to 1825d')
+}
+
+export const lifetimeOf = ({ lifetime = 365 * DAY_MS }: ClusterPlan): number => lifetime
 
 const isRepeated = (given: PlannedMachine, known: PlannedMachine): boolean =>
   given.name === known.name && urlOf(given) === urlOf(known) && (given.zone ?? known.zone) === known.zone
@@ -79,19 +111,30 @@ function parseMachine(word: string, zone: string | undefined): PlannedMachine {
   const [, name, address] = /^([^=]*)=(.*)$/s.exec(word) ?? []
   if (name === undefined || address === undefined || /^HOST(?::|$)/.test(address))
     throw usageError(`"${withoutSecrets(word)}" must be a name and an address, such as n1=10.0.0.1`)
+  return { name, ...parseHost(/:[^\]]*$/.test(address) ? address : `${address}:7700`, `the address of ${name}`), zone }
+}
+
+function parseName(text: string): string {
+  const subject = `--names takes host names and IP addresses without a port; "${withoutSecrets(text)}"`
+  return parseHost(isIPv6(text) ? `[${text}]:7700` : `${text}:7700`, subject).host
+}
+
+function parseHost(text: string, subject: string): Address {
   try {
-    const given = parseAddress(/:[^\]]*$/.test(address) ? address : `${address}:7700`, { allowsPortZero: false })
+    const given = parseAddress(text, { allowsPortZero: false })
     // The certificate needs the host as clients spell it, after they have parsed the URL.
     const { hostname } = new URL(parseBaseUrl(urlOf(given)))
-    return { name, host: hostname.replaceAll(/^\[|[\].]$/g, ''), port: given.port, zone }
+    return { host: hostname.replaceAll(/^\[|[\].]$/g, ''), port: given.port }
   } catch (error) {
-    throw usageError(`the address of ${name} ${messageOf(error)}`)
+    throw usageError(`${subject} ${messageOf(error)}`)
   }
 }
 
-export function checkMachines(machines: readonly PlannedMachine[]): void {
+function checkMachines(machines: readonly PlannedMachine[]): void {
   const [first] = machines
   if (first === undefined) throw usageError('a new cluster needs machines, such as n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3')
+  if (machines.length > MEMBERS_MAX)
+    throw usageError(`a cluster has at most ${MEMBERS_MAX} members, not ${machines.length}`)
   for (const [at, { name, host, port, zone }] of machines.entries()) {
     if (!isMemberName(name) || /^[.-]/.test(name))
       throw usageError(`the name "${name}" must have ${MEMBER_NAME_FORM}, and not begin with a dot or a hyphen`)

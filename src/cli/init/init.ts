@@ -3,21 +3,30 @@
 // The plan is written after the secrets and before anything that can reach a machine. Without a plan, no secret is in
 // use, so an interrupted run can create the missing ones. With a plan, a missing secret is an error.
 import { createPrivateKey, randomBytes, X509Certificate } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { ArchiveError } from '../../backup/format/errors.ts'
 import { DAY_MS } from '../../lib/duration.ts'
 import { messageOf } from '../../lib/errors.ts'
+import { withoutUndefined } from '../../lib/objects.ts'
 import { shellQuote } from '../../platform/shell.ts'
-import { parseInitialCluster } from '../../server/config/addresses.ts'
 import { CertificateAuthority } from '../../server/tls/issue.ts'
 import { makeDurableDirectories } from '../../storage/make-directories.ts'
+import { validityProblem } from '../../tls/validity.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import { replaceFile } from '../shared/files.ts'
 import { recordChange } from '../shared/outcome.ts'
 import { asOutputFailure, CommandFailure, EXIT, reportError, usageError, warn, writeJson } from '../shared/output.ts'
-import { checkMachines, nextPlan, PLAN_FILE, urlOf, type ClusterPlan, type InitOptions } from './cluster-plan.ts'
-import { machineFiles } from './machine-files.ts'
+import {
+  checkPlan,
+  lifetimeOf,
+  nextPlan,
+  PLAN_FILE,
+  urlOf,
+  type ClusterPlan,
+  type InitOptions,
+} from './cluster-plan.ts'
+import { checkSettings, machineFiles } from './machine-files.ts'
 
 const CA_NAME = 'Quorate CA'
 const NODE_SECRETS = ['peer-secret', 'admin.token', 'backup.key']
@@ -37,11 +46,15 @@ export async function init(
         `${directory} has no ${PLAN_FILE}. Name the directory of the first run or, for a new cluster, its machines without --join: n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3`,
       )
     const plan = nextPlan(old, words, options)
-    const { authority, isExtended } = await prepareAuthority(directory)
+    await checkSettings(plan, directory)
+    const { authority, isExtended } = await prepareAuthority(directory, lifetimeOf(plan))
     for (const [path, text] of await filesOf(directory, plan, authority)) {
       await makeDurableDirectories(dirname(path), 0o700)
       if (text !== readIfPresent(path)) await replaceFile(path, { keepsPermissions: true }, (append) => append(text))
     }
+    // A machine that joins may have replaced an initial member.
+    for (const machine of plan.machines)
+      if (machine.join !== undefined) rmSync(join(directory, machine.name, 'admin.token'), { force: true })
     recordChange(io)
     if (isExtended)
       await warn(io, options, 'the CA was renewed; give all clients the new ca.pem before the old one expires')
@@ -88,8 +101,7 @@ function readPlan(directory: string): ClusterPlan | undefined {
   let plan: ClusterPlan
   try {
     plan = JSON.parse(text) as ClusterPlan
-    checkMachines(plan.machines)
-    parseInitialCluster(plan.initialCluster)
+    checkPlan(plan)
   } catch (error) {
     throw usageError(`${join(directory, PLAN_FILE)} is damaged, or is not from quorate init: ${messageOf(error)}`)
   }
@@ -102,24 +114,32 @@ function readPlan(directory: string): ClusterPlan | undefined {
 }
 
 /**
- * A CA that would expire before the new certificates is renewed. It keeps its name and key, so that clients with the
- * old ca.pem accept those certificates too.
+ * A CA that is not valid now, or would expire before the new certificates, is renewed. It keeps its name and key, so
+ * that clients with the old ca.pem accept those certificates too.
  */
-async function prepareAuthority(directory: string): Promise<{ authority: CertificateAuthority; isExtended: boolean }> {
+async function prepareAuthority(
+  directory: string,
+  lifetimeMs: number,
+): Promise<{ authority: CertificateAuthority; isExtended: boolean }> {
   const key = readIfPresent(join(directory, 'ca.key'))
   const cert = readIfPresent(join(directory, 'ca.pem'))
   const create = (): Promise<CertificateAuthority> =>
     CertificateAuthority.create(CA_NAME, { key, to: new Date(Date.now() + 3_650 * DAY_MS) })
+  let current: X509Certificate | undefined
   try {
-    if (cert === undefined) return { authority: await create(), isExtended: false }
-    const current = new X509Certificate(cert)
-    if (key === undefined || current.subject !== `CN=${CA_NAME}` || !current.checkPrivateKey(createPrivateKey(key)))
+    const privateKey = key === undefined ? undefined : createPrivateKey(key)
+    current = cert === undefined ? undefined : new X509Certificate(cert)
+    if (
+      current !== undefined &&
+      !(privateKey && current.subject === `CN=${CA_NAME}` && current.checkPrivateKey(privateKey))
+    )
       throw new Error('they do not match')
-    const isExtended = Date.parse(current.validTo) < Date.now() + 366 * DAY_MS
-    return { authority: isExtended ? await create() : new CertificateAuthority({ cert, key }), isExtended }
   } catch (error) {
     throw usageError(`ca.pem and ca.key in ${directory} must be those that quorate init wrote: ${messageOf(error)}`)
   }
+  if (current === undefined) return { authority: await create(), isExtended: false }
+  const isExtended = [0, lifetimeMs + DAY_MS].some((laterMs) => validityProblem(current, Date.now() + laterMs))
+  return { authority: isExtended ? await create() : new CertificateAuthority({ cert: cert!, key: key! }), isExtended }
 }
 
 /** Returns the contents by path, in the order in which they must be written. */
@@ -139,6 +159,8 @@ async function filesOf(
     QUORATE_ENDPOINTS: plan.machines.map(urlOf).join(','),
     QUORATE_CA_FILE: resolve(directory, 'ca.pem'),
     QUORATE_TOKEN_FILE: resolve(directory, 'admin.token'),
+    QUORATE_BACKUP_KEY_FILE: resolve(directory, 'backup.key'),
+    ...withoutUndefined({ QUORATE_BACKUP_REGION: plan.backupRegion, QUORATE_BACKUP_ENDPOINT: plan.backupEndpoint }),
   }
   add(directory, {
     ...secrets,
@@ -151,7 +173,8 @@ async function filesOf(
       .join(''),
   })
   // A machine relays TLS to the stores that it does not host, so a client may receive any machine's certificate.
-  const hosts = plan.machines.map(({ host }) => host)
+  const hosts = [...plan.machines.map(({ host }) => host), ...(plan.names ?? [])]
+  const to = new Date(Date.now() + lifetimeOf(plan))
   for (const machine of plan.machines) {
     const { name, host } = machine
     if (OWN_FILES.has(name.toLowerCase()))
@@ -160,11 +183,13 @@ async function filesOf(
     const own = join(directory, name)
     const keyFile = join(own, 'node.key')
     const { cert, key } = await authority
-      .issue({ name, hosts: [...new Set([host, ...hosts])], key: readIfPresent(keyFile) })
+      .issue({ name, hosts: [...new Set([host, ...hosts])], key: readIfPresent(keyFile), to })
       .catch((error: unknown) => {
         throw usageError(`${keyFile} cannot be certified (${messageOf(error)}); delete it to get a new key`)
       })
     add(own, { ...secrets, 'node.key': key, 'node.pem': cert, ...machineFiles(plan, machine) })
+    // Only the initial members create the first account.
+    if (machine.join !== undefined) files.delete(join(own, 'admin.token'))
   }
   return files
 }

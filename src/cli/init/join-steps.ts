@@ -23,7 +23,7 @@ export function joinSteps(
   if (!existsSync(join(directory, PLAN_FILE))) return undefined
   const flags = [...(zone === undefined ? [] : ['--zones', zone]), ...(lostName === name ? [] : ['--remove', lostName])]
   const login = `root@${address.replace(/:\d+$/, '')}`
-  const tarball = `quorate-${VERSION}.tgz`
+  const tarball = `quorate-server-${VERSION}.tgz`
   return [
     ['quorate', 'init', directory, '--join', `${name}=${address.replace(/:7700$/, '')}`, ...flags],
     ['scp', '-r', join(directory, name), tarball, `${login}:`],

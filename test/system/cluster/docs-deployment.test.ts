@@ -22,7 +22,7 @@ const COMMANDS = {
   // The copies get the machine's paths.
   scp: String.raw`for to; do :; done; shift; to=$SITE/$(echo "$to" | sed 's/.*\.//; s/://')
     while [ $# -gt 1 ]; do cp -r "$1" "$to"; shift; done
-    sed -i -E "s#$SITE/[0-9]##g; s#/(etc|var|opt)/#$to&#g; s#/mnt/nas#$SITE/nas#" "$to"/n?/install.sh "$to"/n?/node.json`,
+    sed -i -E "s#$SITE/[0-9]##g; s#/(etc|var|opt)/#$to&#g; s#/mnt/nas#$SITE/nas#; s#^service_path=#&$SITE/service:#" "$to"/n?/install.sh "$to"/n?/node.json`,
   ssh: String.raw`export MACHINE=$SITE/$(echo "$1" | sed 's/.*\.//'); shift; cd "$MACHINE"
     exec sh -c "$(echo "$*" | sed -E "s#/(etc|opt)/#$MACHINE&#g; s#/mnt/nas#$SITE/nas#")"`,
   npm: 'mkdir -p "$3/node_modules/.bin" && cp "$SITE/bin/quorate" "$3/node_modules/.bin"',
@@ -30,7 +30,8 @@ const COMMANDS = {
   chown: '',
   runuser: 'shift 3; exec "$@"',
   install: 'PATH=${PATH#*:}; if [ "$2" = -o ]; then shift 3; set -- -d "$@"; fi; exec install "$@"',
-  systemctl: 'echo "systemctl $* on ${MACHINE##*/}"',
+  systemctl: String.raw`case $1 in is-active) exec test -e "$MACHINE/active" ;; reload-*) touch "$MACHINE/active" ;; esac
+    echo "systemctl $* on $(basename "$MACHINE")"`,
 }
 
 class Site {
@@ -42,10 +43,11 @@ class Site {
 
   constructor(port) {
     this.port = port
-    for (const place of ['workstation', 'bin', 'nas', ...MACHINES, 4]) mkdirSync(this.at(place))
+    for (const place of ['workstation', 'bin', 'service', 'nas', ...MACHINES, 4]) mkdirSync(this.at(place))
     for (const [name, text] of Object.entries(COMMANDS))
       writeFileSync(this.at('bin', name), `#!/bin/sh -e\n${text}\n`, { mode: 0o755 })
-    writeFileSync(this.at('workstation', `quorate-${VERSION}.tgz`), '')
+    writeFileSync(this.at('service', 'node'), '', { mode: 0o755 })
+    writeFileSync(this.at('workstation', `quorate-server-${VERSION}.tgz`), '')
   }
 
   at(place, ...path) {
@@ -179,6 +181,8 @@ test('the deployment page leads to a secure cluster, adds a machine, and renews 
   const isServed = async () =>
     (await site.shell('openssl s_client -connect 10.0.0.1:7700 </dev/null')).includes(renewed)
   await until('n1 serves its new certificate', isServed, 200)
+  const hasToken = (machine) => existsSync(site.at(machine, 'etc/quorate/admin.token'))
+  expect([...MACHINES, 4].map(hasToken)).toEqual([false, true, true, false])
 })
 
 test('the install script keeps local changes, and rejects the files of another machine or cluster', async () => {
@@ -194,7 +198,14 @@ test('the install script keeps local changes, and rejects the files of another m
   rmSync(site.at('nas'), { recursive: true })
   await expect(install('cluster', 'n1', '*.tgz')).rejects.toThrow('mount the backup drive')
   mkdirSync(site.at('nas'))
-  await install('cluster', 'n1')
+  const program = site.at(1, 'opt/quorate/node_modules/.bin/quorate')
+  writeFileSync(program, '#!/usr/bin/env no-such-node\n')
+  await expect(install('cluster', 'n1')).rejects.toThrow('the user quorate cannot run Quorate')
+  expect(await install('cluster', 'n1', '*.tgz')).not.toContain('systemctl restart')
+  expect(await install('cluster', 'n1', '*.tgz')).toContain('systemctl restart')
+  expect(await install('cluster', 'n1')).not.toContain('systemctl restart')
+  expect(existsSync(site.at(1, 'n1/admin.token'))).toBe(false)
+  expect(readFileSync(site.at(1, 'etc/systemd/system/quorate.service.d/order.conf'), 'utf8')).toContain('mnt-nas.mount')
 
   const certificate = readFileSync(installed('node.pem'), 'utf8')
   await expect(install('cluster', 'n2')).rejects.toThrow('describes another node')
