@@ -95,7 +95,6 @@ export class ImportPruner {
     })
     const { result } = this
     const { timeoutMs, signal } = this.#rules
-    result.revision = await currentRevision(this.#client, keyOfString(this.#prefix), { timeoutMs, signal })
     result.equal = this.#wanted.size
     let bytes = OVERHEAD_BYTES.transaction
     await this.#compare((name, entry) => {
@@ -107,6 +106,8 @@ export class ImportPruner {
       const { revision, lease, contentType } = entry
       this.#plan.set(name, { name, stored: { revision, lease, contentType }, before: this.#diff && entry })
     })
+    // An undo to an earlier revision than that of the comparison could lack a value that the prune replaces.
+    result.revision = await currentRevision(this.#client, keyOfString(this.#prefix), { timeoutMs, signal })
     result.isAtomic = this.#plan.size <= WIRE_LIMITS.txnOperationsMax && bytes <= COMMAND_BYTES_MAX
     return total
   }

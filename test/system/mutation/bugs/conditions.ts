@@ -111,8 +111,8 @@ export const CONDITION_BUGS: readonly Bug[] = [
     [
       'C8c',
       'a prune compares at a later revision than its undo names',
-      '#compare(result.revision,',
-      '#compare(undefined,',
+      'result.revision = await',
+      'result.revision = -1 + await',
       'a prune with',
     ],
   ),
