@@ -34,8 +34,10 @@ export function registerInit(program: Command, io: DataIo): void {
     .option('--zones <NAME,...>', 'the zone of each MACHINE, in the same order', (text) =>
       text.split(',').map(memberName),
     )
-    .option('--names <NAME,...>', "further host names or addresses for every certificate, or '' for none", (text) =>
-      text.split(/[\s,]+/).filter(Boolean),
+    .option(
+      '--names <NAME,...>',
+      "further host names or addresses for every certificate, or '' for none",
+      (text, earlier: readonly string[] = []) => [...earlier, ...text.split(/[\s,]+/).filter(Boolean)],
     )
     .option('--lifetime <TIME>', 'how long the certificates are valid, such as 90d (default: 365d)', milliseconds)
     .option('--join', 'the machines join the cluster of DIRECTORY, and replace any with the same names')
