@@ -246,10 +246,13 @@ describe('backup', () => {
     const key = Buffer.concat([Buffer.of(0x1f, 0x8b), randomBytes(30)])
     writeFileSync('key', key)
     symlinkSync('key', 'link')
-    for (let i = 0; i < 2; i++) expect(await quorate('backup today --key-file key')).toMatchObject(ends(0, /^$/))
+    for (let i = 0; i < 2; i++)
+      expect(await quorate('backup today --key-file key')).toMatchObject(ends(0, /^encrypted with the key in key,/))
     writeFileSync('today.gz', gzipSync(readFileSync('today')))
     for (const files of ['key today', 'key today.gz', 'new/ today', '- today', './key key', 'link key', 'key link'])
-      expect(await quorate(`backup ${files.replace(' ', ' --key-file ')}`), files).toMatchObject(ends(2, /--key-file/))
+      expect(await quorate(`backup ${files.replace(' ', ' --key-file ')}`), files).toMatchObject(
+        ends(2, /--key-file|holds the key/),
+      )
     expect(readFileSync('key')).toEqual(key)
   })
 

@@ -2,7 +2,7 @@
 // under faults of the cluster.
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { testCluster } from '../../src/testing/index.ts'
-import { compileRecipe, functionsOf } from '../support/docs/recipes.ts'
+import { compileRecipe, definitionsOf, functionsOf } from '../support/docs/recipes.ts'
 
 /** Runs a recipe in two applications. `client` belongs to neither. */
 async function start(recipe, variables = {}, options = {}) {

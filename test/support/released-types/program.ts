@@ -22,6 +22,8 @@ import {
 const OPEN_UNIONS = new Set(['ClientErrorCode', 'Duration', 'Moment'])
 /** Classes with private members that no entry point exports, so that a program cannot supply an instance. */
 const OPAQUE_CLASSES = new Set(['Prng'])
+/** Interfaces that the manual shows without members, so that only the package creates and reads their values. */
+const OPAQUE_INTERFACES = new Set(['TxnStep'])
 /** Members that the manual did not show, and that the changelog lists as removed. */
 const REMOVED_MEMBERS = /^ {4}commit\(fence: /
 
@@ -106,7 +108,7 @@ const withReleasedMembers = (text: string, exports: readonly Export[]): string =
 
 function rewrite(declaration: Declaration, exported: PublicExport | undefined): string {
   const { kind, name, text } = declaration
-  if (kind === 'interface') {
+  if (kind === 'interface' && !OPAQUE_INTERFACES.has(name)) {
     const { head, members } = bodyOf(declaration)
     return `${head}${withStrictMethods(members, name + argumentsOf(declaration))}}\n`
   }
@@ -114,6 +116,7 @@ function rewrite(declaration: Declaration, exported: PublicExport | undefined): 
   if (exported === undefined) return text.replace('    #private;\n', '')
   const today = `import { ${exported.name} as ${name} } from '${exported.entryPoint}';\nexport { ${name} };\n`
   if (OPEN_UNIONS.has(name)) return today + text.replace(name, `${name}$Released`)
+  if (OPAQUE_INTERFACES.has(name)) return today
   if (kind !== 'class') return text
   return (isNominal(declaration) ? today : text) + shapesOfClass(exported)
 }
