@@ -58,6 +58,8 @@ export const ACCOUNTS: Steps = {
     assert.equal(await page.getByText('None.').count(), 0)
     await session.open('#/live/')
     await page.waitForURL(/#\/live\/apps\/shop\/$/)
+    // `loseAccess` expects the view to continue from here, which needs its first response.
+    await page.getByRole('status').getByText('Live', { exact: true }).waitFor()
 
     await admin.auth.change({ roles: { shop: { grants: [SHOP, SHARED] } } })
     await session.open('#/keys/')
