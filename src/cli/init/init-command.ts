@@ -36,7 +36,7 @@ export function registerInit(program: Command, io: DataIo): void {
     )
     .option(
       '--names <NAME,...>',
-      "further host names or addresses for every certificate, or '' for none",
+      "each certificate also gets these host names or addresses; '' for none",
       (text, earlier: readonly string[] = []) => [...earlier, ...text.split(/[\s,]+/).filter(Boolean)],
     )
     .option('--lifetime <TIME>', 'how long the certificates are valid, such as 90d (default: 365d)', milliseconds)
