@@ -12,11 +12,13 @@ const HOUR = { ttlMs: 3_600_000 }
 let cluster, client, other, release
 beforeEach(async () => {
   release = holdExpiry()
-  cluster = await testCluster({ realTime: false })
+  cluster = await testCluster({ realTime: false, seed: 1 })
   ;[client, other] = [cluster.client(), cluster.client()]
 })
 afterEach(() => cluster.close())
 
+/** A follower's cluster time can be half a second behind. */
+const about = (ms) => expect.toSatisfy((ttlMs) => Math.abs(ttlMs - ms) <= 1_000)
 const keysOf = (entries) => entries.map(({ key }) => key)
 const listed = async (entries) => keysOf(await Array.fromAsync(entries))
 const expire = () => cluster.advance('70s')
@@ -75,7 +77,7 @@ describe('with the overdue keys k/a and k/c', () => {
       )
       .commit()
     expect(results.slice(0, 3)).toMatchObject([
-      { entries: [{ key: 'k/b', ttlMs: expect.closeTo(3_530_000, -3) }], more: true },
+      { entries: [{ key: 'k/b', ttlMs: about(3_530_000) }], more: true },
       { entries: [{ key: 'k/d', ttlMs: undefined }], more: false },
       undefined,
     ])
@@ -216,7 +218,7 @@ it('a later page has a TTL for each key that was changed, and omits those that h
   for (let count = 0; count < 13; count++) await client.add('k/recreated')
   const { entries } = await client.page({ prefix: 'k/', cursor })
   expect(entries.map((entry) => [entry.key, entry.text(), entry.ttlMs])).toEqual(
-    changed.map((key) => [key, '1', key === 'k/rewritten' ? expect.closeTo(3_480_000, -3) : 0]),
+    changed.map((key) => [key, '1', key === 'k/rewritten' ? about(3_480_000) : 0]),
   )
 })
 

@@ -5,7 +5,7 @@ import { testCluster } from '../../src/testing/index.ts'
 
 let cluster, client
 beforeEach(async () => {
-  cluster = await testCluster({ realTime: false })
+  cluster = await testCluster({ realTime: false, seed: 1 })
   client = cluster.client()
 })
 afterEach(() => cluster.close())
@@ -35,7 +35,8 @@ const WAYS = Object.entries({
   tx: inTransaction,
 })
 
-const about = (ms) => expect.closeTo(ms, -3)
+/** A follower's cluster time can be half a second behind. */
+const about = (ms) => expect.toSatisfy((ttlMs) => Math.abs(ttlMs - ms) <= 1_000)
 async function stateOf(key) {
   const entry = await client.get(key)
   return entry && { text: entry.text(), type: entry.contentType, version: entry.version, ttlMs: entry.ttlMs }
@@ -258,6 +259,14 @@ describe('a transaction that writes a key with 30 of 60 s left twice', () => {
     (tx) => (tx.add('k', 2), tx.put('k', '1', KEEP)),
   ])('rejects what one write cannot do: %s', async (body) => {
     await expect(client.transaction(body)).rejects.toMatchObject({ code: 'BAD_REQUEST', outcome: 'not-applied' })
+  })
+
+  it('may drop the TTL of a key that it has read only after it has removed that TTL', async () => {
+    const replace = (options) =>
+      client.transaction(async (tx) => (await tx.get('k'), tx.touch('k', options), tx.put('k', '1')))
+    await expect(replace(LONG)).rejects.toThrow('keepTtl')
+    await replace({ ttlMs: Infinity })
+    expect(await stateOf('k')).toMatchObject({ text: '1', ttlMs: undefined })
   })
 
   it('does not revive a key that it has deleted', async () => {

@@ -100,9 +100,29 @@ it.each([
   ['POST', 'add=1&ttl=none'],
   ['POST', 'add=1&min=2&max=1'],
   ['POST', 'add=1&max=1.5'],
+  ['POST', 'add=1&max=9223372036854775808'],
   ['POST', 'max=1'],
 ])('%s rejects ?%s', async (method, query) => {
   expect(await http(method, `/v1/kv/invalid?${query}`)).toMatchObject({ status: 400, code: 'BAD_PARAMETER' })
+})
+
+it.each([
+  [{ put: { key: 'invalid', value: '', keepTtl: true, ttl: '1h' } }, 'keepTtl'],
+  [{ touch: { key: 'invalid', ttl: 'never' } }, 'ttl'],
+  [{ add: { key: 'invalid', by: 1, min: 2, max: 1 } }, 'min'],
+])('a transaction rejects %j', async (step, name) => {
+  expect(await txn(step)).toMatchObject({ status: 400, detail: expect.stringContaining(name) })
+})
+
+it.each([1, 2])('a long poll reports the TTL of %i hours that a write has set', async (count) => {
+  const { revision } = await client.put('polled', 'old')
+  const polling = fetch(`${url}/v1/kv/polled?wait=60s&after=${revision}`)
+  await until('the poll waits', async () =>
+    /^quorate_watch\w*(?:\{.*\})? [1-9]/m.test(await (await fetch(`${url}/metrics`)).text()),
+  )
+  await client.put('polled', 'new', { ttlMs: count * HOUR_MS })
+  const response = await polling
+  expect([await response.text(), Number(response.headers.get('quorate-ttl-ms'))]).toEqual(['new', hours(count)])
 })
 
 describe('with overdue keys between others', () => {
