@@ -36,7 +36,8 @@ it.each(['a.key', 'b.key'])(
 )
 
 it('the flag replaces the variable for writing, and adds to it for reading', async () => {
-  const { stdout } = await save('a.key', at('file'), '--key-file', at('b.key'), '--json')
+  const { stdout, stderr } = await save('a.key', at('file'), '--key-file', at('b.key'), '--json')
+  expect(stderr).toBe('')
   expect(JSON.parse(stdout)).toMatchObject({ keyFile: at('b.key'), keyId: expect.stringMatching(/^\w{8}$/) })
   expect(await verify('a.key', at('file'))).toMatchObject({ exitCode: 1 })
   for (const [variable, flag] of [

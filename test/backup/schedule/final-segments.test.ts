@@ -9,11 +9,15 @@ import { TestSource } from './test-source.ts'
 
 const CLUSTER = '00000000000000aa-a1'
 
-/** Each letter writes that key. Equal prefixes give equal logs. */
+/** Each letter writes that key, and a dash is the empty entry of a new leader. Equal prefixes give equal logs. */
+async function extend(source, history) {
+  for (const key of history) await (key === '-' ? source.writeNoOp() : source.write({ [key]: key }))
+}
+
 async function sourceOf(history, wallMs = 0) {
   const source = await TestSource.open()
   Object.assign(source, { clusterTimeMs: () => 0, wallMs: () => wallMs })
-  for (const key of history) await source.write({ [key]: key })
+  await extend(source, history)
   return source
 }
 
@@ -25,7 +29,7 @@ async function bucketOf(history) {
   source.clusterTimeMs = () => 0
   await writer.pass(10_000)
   for (const segment of segments) {
-    for (const key of segment) await source.write({ [key]: key })
+    await extend(source, segment)
     await writer.pass(10_000)
   }
   await writer.scheduler.close()
@@ -52,10 +56,13 @@ it.each([
   expect(await planRestore(new Archive(bucket.direct, undefined), CLUSTER, {}, () => {})).toMatchObject({ lastIndex })
 })
 
-it('writes nothing to an archive with another history', async () => {
-  const bucket = await bucketOf('ab c')
+it.each([
+  ['ab c', 'abxy'],
+  ['ab c -', 'abx-y'],
+])('writes nothing to the archive %j after %j', async (archived, own) => {
+  const bucket = await bucketOf(archived)
   const names = [...bucket.objects.keys()]
-  expect(await stop(bucket, await sourceOf('abxy'))).toEqual([expect.stringMatching('^error.*log entry 3 differs')])
+  expect(await stop(bucket, await sourceOf(own))).toEqual([expect.stringMatching('^error.*log entry 3 differs')])
   expect([...bucket.objects.keys()]).toEqual(names)
 })
 

@@ -122,3 +122,17 @@ test.each([
   for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'other')
   expect(profileLocation()).toEqual({})
 })
+
+test('a web identity is not sent to the endpoint of a profile whose keys it replaces', async () => {
+  const { file } = await environment()
+  mkdirSync(join(process.env.HOME, '.aws'))
+  writeFileSync(
+    join(process.env.HOME, '.aws', 'config'),
+    '[default]\nrole_arn = r\nendpoint_url = http://127.0.0.1:1\n',
+  )
+  const endpoints = [profileLocation().endpoint]
+  vi.stubEnv('AWS_WEB_IDENTITY_TOKEN_FILE', 'token')
+  endpoints.push(profileLocation().endpoint)
+  writeFileSync(file, section('default', sessionToken))
+  expect([...endpoints, profileLocation().endpoint]).toEqual(['http://127.0.0.1:1', undefined, 'http://127.0.0.1:1'])
+})
