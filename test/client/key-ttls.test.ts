@@ -227,6 +227,9 @@ it('merged additions succeed exactly if each of them would', async () => {
     }
 })
 
+const replaceAfterTouch = (options) =>
+  client.transaction(async (tx) => (await tx.get('k'), tx.touch('k', options), tx.put('k', '1')))
+
 describe('a transaction that writes a key with 30 of 60 s left twice', () => {
   const KEEP = { keepTtl: true }
   const LONG = { ttlMs: 90_000 }
@@ -262,10 +265,8 @@ describe('a transaction that writes a key with 30 of 60 s left twice', () => {
   })
 
   it('may drop the TTL of a key that it has read only after it has removed that TTL', async () => {
-    const replace = (options) =>
-      client.transaction(async (tx) => (await tx.get('k'), tx.touch('k', options), tx.put('k', '1')))
-    await expect(replace(LONG)).rejects.toThrow('keepTtl')
-    await replace({ ttlMs: Infinity })
+    await expect(replaceAfterTouch(LONG)).rejects.toThrow('keepTtl')
+    await replaceAfterTouch({ ttlMs: Infinity })
     expect(await stateOf('k')).toMatchObject({ text: '1', ttlMs: undefined })
   })
 

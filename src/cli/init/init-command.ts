@@ -37,7 +37,7 @@ export function registerInit(program: Command, io: DataIo): void {
     .option(
       '--names <NAME,...>',
       "each certificate also gets these host names or addresses; '' for none",
-      (text, earlier: readonly string[] = []) => [...earlier, ...text.split(/[\s,]+/).filter(Boolean)],
+      (text, earlier: readonly string[] | undefined) => [...(earlier ?? []), ...text.split(/[\s,]+/).filter(Boolean)],
     )
     .option('--lifetime <TIME>', 'how long the certificates are valid, such as 90d (default: 365d)', milliseconds)
     .option('--join', 'the machines join the cluster of DIRECTORY, and replace any with the same names')
