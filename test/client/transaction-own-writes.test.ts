@@ -277,12 +277,17 @@ it('a write with an unknown outcome prevents a retry, and supersedes no read', a
   expect([log.hasWritten('k'), log.unchanged('k')]).toMatchObject([true, { operator: '=', operand: 2 }])
 })
 
-it('a change of the TTL does not supersede a read, and a restart is no write', async () => {
+it.each([
+  (options) => client.touch('k', options),
+  (options) => commit(op.touch('k', options), op.put('other', '')),
+  (options) => client.transaction((tx) => tx.touch('k', options)),
+  ({ ttlMs }) => client.txnDocument({ then: [{ touch: { key: 'k', ...(ttlMs && { ttl: `${ttlMs}ms` }) } }] }),
+])('a change of the TTL does not supersede a read, and a restart is no write: %s', async (touch) => {
   await client.put('k', '1', { ttlMs: 60_000 })
   const around = (options) =>
     attempt(
       () => client.get('k'),
-      () => client.touch('k', options),
+      () => touch(options),
       changeOnce('k'),
       (tx) => tx.put('k', '2'),
     )

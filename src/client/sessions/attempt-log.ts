@@ -62,7 +62,10 @@ export class AttemptLog {
 
   /** Returns the comparison that succeeds while the key is as it was first read. Undefined if no read counts. */
   unchanged(key: KeyString): Compare | undefined {
-    const writtenAt = this.#writesOf(key).reduce((latest, { revision }) => Math.max(latest, revision), 0)
+    const writtenAt = this.#writesOf(key, { ofValue: true }).reduce(
+      (latest, { revision }) => Math.max(latest, revision),
+      0,
+    )
     const read = this.keys.get(key)?.find(({ asOf }) => asOf >= writtenAt)
     const listed = this.ranges.find(({ asOf, range }) => asOf >= writtenAt && isInRange(range, key))
     const target = { range: rangeOfKey(key), target: 'modRevision' } as const
@@ -72,10 +75,12 @@ export class AttemptLog {
     return read && { ...target, operator: '=', operand: read.revision }
   }
 
-  #writesOf(key: KeyString): LoggedWrite[] {
+  #writesOf(key: KeyString, { ofValue = false } = {}): LoggedWrite[] {
     const reads = this.keys.get(key) ?? []
     return this.writes.filter(({ keys }) =>
-      'lease' in keys ? reads.some(({ lease }) => lease === keys.lease) : keys.some((range) => isInRange(range, key)),
+      'lease' in keys
+        ? reads.some(({ lease }) => lease === keys.lease)
+        : keys.some((range) => isInRange(range, key) && !(ofValue && range.keepsValues)),
     )
   }
 }
@@ -111,23 +116,15 @@ export function logRead(host: CallHost): ReadLogger | undefined {
   }
 }
 
-/**
- * Logs a write that has just started, and returns it. `keysOf` is called again with the result of the write. A write
- * that `keepsValues` supersedes no read.
- */
-export function logWrite<T>(
-  host: CallHost,
-  writing: Promise<T>,
-  keysOf: (result?: T) => WrittenKeys,
-  { keepsValues = false } = {},
-): Promise<T> {
+/** Logs a write that has just started, and returns it. `keysOf` is called again with the result of the write. */
+export function logWrite<T>(host: CallHost, writing: Promise<T>, keysOf: (result?: T) => WrittenKeys): Promise<T> {
   const logs = callingLogs(host)
   if (logs === undefined) return writing
   const write: LoggedWrite = { keys: keysOf(), revision: Infinity }
   for (const { writes } of logs) writes.push(write)
   const onResult = (result: T): void => {
     write.keys = keysOf(result)
-    write.revision = keepsValues ? 0 : host.context.store.lastRevision
+    write.revision = host.context.store.lastRevision
   }
   const onError = (error: unknown): void => {
     if (error instanceof ClientError && error.outcome === 'not-applied') write.keys = []
