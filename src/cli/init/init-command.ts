@@ -36,7 +36,7 @@ export function registerInit(program: Command, io: DataIo): void {
     )
     .option(
       '--names <NAME,...>',
-      "each certificate also gets these host names or addresses; '' for none",
+      "add these host names or addresses to every certificate; '' for none",
       (text, earlier: readonly string[] | undefined) => [...(earlier ?? []), ...text.split(/[\s,]+/).filter(Boolean)],
     )
     .option('--lifetime <TIME>', 'how long the certificates are valid, such as 90d (default: 365d)', milliseconds)
