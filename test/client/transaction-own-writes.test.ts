@@ -328,3 +328,14 @@ it.each(['client', 'tx'])(
     expect((await client.get('k')).text()).toBe('11')
   },
 )
+
+it('a revocation is a write only of the keys that were read with its lease', async () => {
+  const host = { context: { store: { lastRevision: 3 } } }
+  const log = new AttemptLog(host)
+  await log.run(async () => {
+    logRead(host).addKey('held', { revision: 2, lease: 7 })
+    logRead(host).addKey('other', { revision: 2, lease: 8 })
+    await logWrite(host, Promise.resolve(), () => ({ lease: 7 }))
+  })
+  expect(['held', 'other', 'unread'].filter((key) => log.hasWritten(key))).toEqual(['held'])
+})
